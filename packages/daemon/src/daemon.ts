@@ -401,6 +401,7 @@ class Daemon implements RunningDaemon {
       logs,
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       labelVersion: LABEL_VERSION,
+      growsLabels: true,
       copiesLogs: true,
       refusals: [...this.#constructs.refusals.list],
       ...(this.#stateFiles?.all.length ? { legNotes: this.#stateFiles.all } : {}),

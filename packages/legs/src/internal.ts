@@ -93,6 +93,7 @@ export {
   sortLabels,
   whyNotBehind,
 } from './labels/epochs.js';
+export { lengthenImage } from './labels/growth.js';
 export {
   ID_BYTES,
   isWitness,
@@ -114,6 +115,8 @@ export {
   layoutFor,
   legBytesOf,
   regionCountOf,
+  sectorsMaxOf,
+  TAIL_BYTES,
   writtenAtOf,
 } from './labels/layout.js';
 export { type CopiesAccess, type EpochStore, LogCopies, type ReadLog } from './labels/log-copies.js';

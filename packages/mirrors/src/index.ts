@@ -19,5 +19,6 @@ export type { MirrorEnvironment } from './environment/environment.js';
 export { type BareMirror, Mirrors, type MirrorsOptions } from './mirrors.js';
 export type { LegChange } from './operations/change-legs.js';
 export type { LabelledFlags } from './operations/create-labelled.js';
+export type { GrowFlags } from './operations/grow-labelled.js';
 export type { ImportFlags } from './operations/import.js';
 export { type RegionState, type ScrubInit, type ScrubIo, type ScrubReport, scrub } from './scrub/compare.js';

@@ -60,6 +60,7 @@ export { REGION_SIZE_DEFAULT } from './operations/create.js';
 export { createLabelled, type LabelledFlags, labelNewDisks } from './operations/create-labelled.js';
 export { destroyLabelled, requireLabelled } from './operations/destroy.js';
 export { examineDisk } from './operations/examine.js';
+export { growLabelled } from './operations/grow-labelled.js';
 export { type ImportFlags, importLabelled, listImports } from './operations/import.js';
 export { changeLabelledLegs } from './operations/labelled-legs.js';
 export { monitor } from './operations/monitor.js';

@@ -7,6 +7,7 @@ import type { LegChange } from './operations/change-legs.js';
 import { REGION_SIZE_DEFAULT } from './operations/create.js';
 import { createLabelled, type LabelledFlags } from './operations/create-labelled.js';
 import { destroyLabelled } from './operations/destroy.js';
+import { type GrowFlags, growLabelled } from './operations/grow-labelled.js';
 import { type ImportFlags, importLabelled } from './operations/import.js';
 import { recover } from './operations/recover.js';
 import { removeMirror } from './operations/remove.js';
@@ -78,6 +79,11 @@ export class Mirrors {
   /** `dmlogctl destroy --yes`: wipes the labels and the declaration. */
   destroy(name: string): Promise<void> {
     return this.#onMirror(name, destroyLabelled);
+  }
+
+  /** `dmlogctl grow`: makes a labelled mirror longer. */
+  grow(name: string, options: GrowFlags = {}): Promise<void> {
+    return this.#onMirror(name, (mirror, machine) => growLabelled(mirror, options, this.#connect, machine));
   }
 
   /** `dmlogctl mirror create` */

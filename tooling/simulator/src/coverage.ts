@@ -85,6 +85,7 @@ export const SITUATIONS = [
   'node died while the mirror stood still',
   'node joined a mirror that lacks a leg',
   'cluster grew its mirror',
+  'labelled mirror grew',
   'cluster went back to its old length',
   'cluster wrote without its log device',
   'read went to a leg directly',

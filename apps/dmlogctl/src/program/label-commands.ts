@@ -2,6 +2,7 @@ import {
   convertMirror,
   createLabelled,
   examineDisk,
+  growLabelled,
   importLabelled,
   listImports,
   mirrorName,
@@ -38,6 +39,12 @@ export function addLabelCommands(add: (name: string, description: string, action
     async ([name], flags, _connect, environment) =>
       destroy(await mirrorName(name, environment), flags, environment),
   ).option('--yes', 'do not ask');
+  add(
+    'grow <mirror>',
+    'enlarge a labelled mirror while it is in use, in a cluster on all nodes',
+    async ([name], flags, connect, environment) =>
+      growLabelled(await mirrorName(name, environment), flags, connect, environment),
+  ).option('--size <size>', 'its new size (default: all that the smallest leg has room for)');
   add('examine <disk>', 'show the label of a disk', ([disk], flags, _connect, environment) =>
     examineDisk(disk, flags, environment),
   ).option('--json', 'print JSON');

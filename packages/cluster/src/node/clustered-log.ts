@@ -354,6 +354,14 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     }
   }
 
+  /** The device is suspended. Its POSTSUSPEND may have found no daemon, and the kernel does not repeat it. */
+  foundSuspended(): void {
+    if (this.#table.state !== 'live' || !this.#owns || this.replica.mirror !== 'live') return;
+    this.#table.reconnected = false;
+    this.#table.become('suspended');
+    this.replica.missedSuspend();
+  }
+
   /** Another table has the mirror, and this daemon has not seen the end of this table. */
   exchanged(): void {
     this.#table.replaced = true;

@@ -53,8 +53,8 @@ export class MirrorLifecycle {
   /** The resume was reported to the group, or the message is on its way. */
   #announced = false;
   /**
-   * An earlier process died while it suspended the mirror, and had not reported the suspend to the group. It
-   * is reported as soon as this node takes part.
+   * An earlier process died while it suspended the mirror, and had not reported the suspend to the group, or
+   * no process has received it. It is reported as soon as this node takes part.
    */
   #isSuspendPending: boolean;
   #suspendUntilMs = -1;
@@ -184,6 +184,11 @@ export class MirrorLifecycle {
     this.#suspended.push({ seq, port });
     effects.later();
     if (this.#mirrorState !== 'suspending') this.#beginSuspend(writesOneLeg, effects);
+  }
+
+  /** See `Replica.missedSuspend`. */
+  missedSuspend(): void {
+    this.#isSuspendPending = true;
   }
 
   #beginSuspend(writesOneLeg: boolean, effects: ClusterEffects): void {

@@ -328,6 +328,11 @@ export class Replica {
     this.#requests.stopRecovery(effects);
   }
 
+  /** The live mirror was suspended, and no POSTSUSPEND will say so. The next tick reports it. */
+  missedSuspend(): void {
+    this.#lifecycle.missedSuspend();
+  }
+
   // Events of the group
 
   /** The group was joined as `self`; `nonce` is drawn anew for each join. Events follow. */

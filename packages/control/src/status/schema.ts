@@ -285,6 +285,8 @@ export const DaemonStatus = z.object({
   logs: z.array(LogStatus),
   /** True: the daemon lets a clustered mirror begin only with the legs that the other nodes use. */
   tendsSharedLegs: z.boolean().optional(),
+  /** True: the daemon can grow a labelled mirror. */
+  growsLabels: z.boolean().optional(),
   /** The newest version of labels that the daemon knows. Absent: it serves no labelled mirrors. */
   labelVersion: z.number().optional(),
   /** True: the daemon can keep a log on several devices. */

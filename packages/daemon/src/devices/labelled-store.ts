@@ -12,8 +12,15 @@ import {
 } from '@dmlog/block-device/internal';
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { acknowledgesWithout, logUuidOf, PERMIT } from '@dmlog/device-mapper/internal';
-import { COPY_BLOCK_BYTES, type EpochStore, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
-import { readImageRecord } from '@dmlog/log';
+import {
+  COPY_BLOCK_BYTES,
+  type EpochStore,
+  type Label,
+  LogCopies,
+  lengthenImage,
+  whyNotBehind,
+} from '@dmlog/legs/internal';
+import { readHeader, readImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
 import { copiesAccess, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
@@ -139,7 +146,7 @@ class LabelledMirror implements LabelledLegs {
   }
 
   /** A cluster may have cleaned a region while this node had no daemon, but that region stays written. */
-  async findMarkable(): Promise<RegionBitmap | null> {
+  async findMarkable(regionCount?: number): Promise<RegionBitmap | null> {
     const { copies } = this;
     // A read after the last user's close would leave the disks open.
     for (let attempt = 1; this.users > 0; attempt++) {
@@ -148,7 +155,7 @@ class LabelledMirror implements LabelledLegs {
         await copies.read();
         if (!this.hasDurableMarks) return null;
         await copies.read();
-        if (await copies.isProven()) return copies.written;
+        if (await copies.isProven()) return this.#written(regionCount);
       } catch {
         // The witness is ahead of the labels just read if the writer is changing the epoch.
       }
@@ -194,13 +201,22 @@ class LabelledMirror implements LabelledLegs {
     return this.#finder.labelOf(identity)?.dataOffsetSectors ?? 0;
   }
 
-  unwritten(): RegionBitmap | null {
-    const { written } = this.copies;
+  unwritten(regionCount?: number): RegionBitmap | null {
+    const written = this.#written(regionCount);
     if (written === null) return null;
     const unwritten = new RegionBitmap(written.regionCount);
     unwritten.fill(true);
     unwritten.andNot(written);
     return unwritten;
+  }
+
+  /** During a growth, tables have another count of regions than the log. */
+  #written(regionCount?: number): RegionBitmap | null {
+    const { written } = this.copies;
+    if (written === null || regionCount === undefined || regionCount === written.regionCount) return written;
+    const resized = new RegionBitmap(regionCount);
+    resized.load(written.bytes);
+    return resized;
   }
 
   /** A disk whose label was never read fails all I/O, as a pulled one does. The record tells which leg it was. */
@@ -223,7 +239,13 @@ class LabelledMirror implements LabelledLegs {
   ): Promise<void> {
     clearTimeout(this.#retryTimer);
     try {
-      if (readImageRecord(image) !== null) return await this.copies.write(image, runs, count, isMarked);
+      const record = readImageRecord(image);
+      if (record !== null) {
+        // A shorter table would cut off the bits of the record that it has read.
+        if (readHeader(image).regionCount < record.regionCount) throw new Error('the mirror has grown');
+        if (record.targetSectors !== this.copies.sectors) await this.copies.growTo(record.targetSectors);
+        return await this.copies.write(image, runs, count, isMarked);
+      }
       const first = (await this.survey())?.[0]?.identity ?? null;
       if (first === null) throw new Error('the label of the first leg cannot be read');
       await this.copies.writeWithoutRecord(image, first, Math.floor(Date.now() / 1000));
@@ -316,14 +338,15 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   OPEN.set(key, mirror);
   mirror.users++;
   let isClosed = false;
-  const read = async (target: Uint8Array): Promise<void> => {
+  const read = async (target: Uint8Array, sectors = 0): Promise<void> => {
     mirror.unnamed.clear();
-    const { image, isSteady, label } = await copies.read();
+    const { image, isSteady, label, record } = await copies.read();
     mirror.leftLegs = label.legs.flatMap(({ id, state }) => (state === 'member' ? [] : id));
     if (label.witnessDevice !== null) mirror.watchWitness();
-    if (image.byteLength !== target.byteLength)
-      throw new Error('the table has another length than the labels');
-    target.set(image);
+    target.fill(0, image.byteLength).set(image.subarray(0, target.byteLength));
+    // The first write of a longer table makes this true.
+    if (sectors > record.targetSectors)
+      lengthenImage(target, sectors, (region) => copies.written?.get(region) !== false);
     // A read must not write, as another node may be the writer. An outdated header makes the log write.
     if (!isSteady) outdateHeader(target);
   };
@@ -332,7 +355,7 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
     store: {
       deviceNumber: anchor,
       labelled: mirror,
-      readImage: (image, done) => void read(image).then(() => done(null), done),
+      readImage: (image, done, sectors) => void read(image, sectors).then(() => done(null), done),
       writeRuns: (image, runs, count, done, isMarked = () => false) =>
         void mirror.write(image, runs, count, isMarked).then(() => done(null), done),
       close: () => {

@@ -53,8 +53,8 @@ export interface ImageStore {
   readonly labelled?: LabelledLegs;
   /** Present if the image has its copies on several log devices. */
   readonly devices?: LogDevices;
-  /** Reads the first `image.byteLength` bytes of the device. */
-  readImage(image: Uint8Array, done: (error: Error | null) => void): void;
+  /** Reads the first `image.byteLength` bytes of the device. `sectors`: the length of the table that asks. */
+  readImage(image: Uint8Array, done: (error: Error | null) => void, sectors?: number): void;
   /**
    * Like `readImage`, while the log is in use, to check that the device has what was written. Absent: no
    * check.
@@ -106,7 +106,7 @@ export interface LabelledLegs {
    */
   readonly hasDurableMarks?: boolean;
   /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */
-  findMarkable(): Promise<RegionBitmap | null>;
+  findMarkable(regionCount?: number): Promise<RegionBitmap | null>;
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */
@@ -134,7 +134,7 @@ export interface LabelledLegs {
   /** The permit of the live table. Null: the device has none. */
   readonly findPermit: () => Promise<string | null>;
   /** The regions that were never written, as of the image's last read or write. Null: unknown. */
-  unwritten(): RegionBitmap | null;
+  unwritten(regionCount?: number): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
   /** The identities of such legs, also of those that only the next table will have. */

@@ -23,6 +23,7 @@ type CheckDone = (error: Error | null, mirror: MapperDevice | null) => void;
 
 /** A table of a log, with the devices that were opened for it. */
 export interface IoTable {
+  readonly parameters?: Pick<LogParameters, 'targetSectors'>;
   /** Null for logs in memory. */
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
@@ -197,18 +198,18 @@ export class DeviceIo {
       const { store = null, legs = null } = table ?? {};
       legs?.invalidate();
       if (store === null) return noTable(end);
-      const read = (): void =>
-        store.readImage(image, (error) => {
-          const isJudged = legs !== null && (error === null || judge != null);
-          const parameters = isJudged ? (subjectOf?.() ?? null) : null;
-          if (parameters === null) return end(error);
-          const check = () =>
-            error === null ? this.#check(image, parameters, legs as Legs) : Promise.resolve(null);
-          void (judge?.(error === null, check) ?? check()).then((subject) => {
-            const unwritten = store.labelled?.unwritten() ?? null;
-            end(error, subject === null || unwritten === null ? subject : { ...subject, unwritten });
-          });
+      const onRead = (error: Error | null): void => {
+        const isJudged = legs !== null && (error === null || judge != null);
+        const parameters = isJudged ? (subjectOf?.() ?? null) : null;
+        if (parameters === null) return end(error);
+        const check = () =>
+          error === null ? this.#check(image, parameters, legs as Legs) : Promise.resolve(null);
+        void (judge?.(error === null, check) ?? check()).then((subject) => {
+          const unwritten = store.labelled?.unwritten(parameters.regionCount) ?? null;
+          end(error, subject === null || unwritten === null ? subject : { ...subject, unwritten });
         });
+      };
+      const read = (): void => store.readImage(image, onRead, table?.parameters?.targetSectors);
       if (onMirror === undefined || legs?.mirror === undefined) return read();
       legs.mirror((error, mirror) => {
         if (error === null && mirror !== null) onMirror(mirror);

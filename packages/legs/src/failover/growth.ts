@@ -21,8 +21,10 @@ export function whyNotGrow(
   if (legs.missing.length > 0 || all.some(({ failed }) => failed.length > 0))
     return 'a leg is missing or has failed: bring it back, or replace it';
   if (isCopying(legs) || isInSync !== true) return 'it is not in sync: run dmlogctl wait first';
-  for (const [nodeId, { room }] of reports) {
-    if (room === undefined) return `clusterd of node ${nodeId} is older: upgrade it first`;
+  const isLabelled = all.some(({ growsLabels }) => growsLabels === true);
+  for (const [nodeId, { room, growsLabels = false }] of reports) {
+    if (room === undefined || growsLabels !== isLabelled)
+      return `clusterd of node ${nodeId} is older: upgrade it first`;
     if (room?.sectors === sectors && room.problem !== null) return `on node ${nodeId}, ${room.problem}`;
   }
   return all.every(({ room }) => room?.sectors === sectors) ? null : undefined;

@@ -52,6 +52,8 @@ const Report = z.object({
   growsTo: Count.optional(),
   /** This node's answer to such a request. Absent: an older daemon, which cannot grow a mirror. */
   room: z.object({ sectors: Count, problem: z.string().nullable() }).nullable().optional(),
+  /** The mirror is labelled, and the sender can grow it. */
+  growsLabels: z.boolean().optional(),
 });
 export type Report = z.infer<typeof Report>;
 

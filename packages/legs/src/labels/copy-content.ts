@@ -1,6 +1,7 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, readHeader, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, IMAGE_MAGIC, isComplete } from '@dmlog/log/internal';
+import { lengthenImage } from './growth.js';
 import { type Allocate, allEnded, CopiesError, type RawDisk } from './labelled-disk.js';
 import {
   COPY_BLOCK_BYTES,
@@ -44,6 +45,7 @@ export interface CopyChange {
 /** What `LogCopies` keeps equal on all its disks. {@link CopyContent} says what the members mean. */
 export interface LogContent extends Pick<CopyContent, 'image' | 'record' | 'pieces' | 'takeDue' | 'apply'> {
   readonly written: RegionBitmap | null;
+  readonly sectors?: number;
   /** All are of the same class. */
   merge(others: readonly LogContent[], earlier?: LogContent): Piece[];
 }
@@ -56,15 +58,16 @@ export interface LogContent extends Pick<CopyContent, 'image' | 'record' | 'piec
  */
 export class CopyContent {
   readonly image: Uint8Array;
+  /** The length in the record. An interrupted growth leaves the layout longer. */
+  sectors: number;
   readonly #written: Uint8Array;
   /** Offsets of the blocks of {@link #written} that the copies lack. */
   readonly #due = new Set<number>();
   readonly #layout: Layout;
-  readonly #regionCount: number;
 
   constructor(layout: Layout, allocate: Allocate) {
     this.#layout = layout;
-    this.#regionCount = regionCountOf(layout);
+    this.sectors = layout.lengthSectors;
     this.image = allocate(copyBytesOf(layout));
     this.#written = allocate(copyBytesOf(layout));
   }
@@ -75,7 +78,35 @@ export class CopyContent {
     await allEnded(content.pieces.map(({ bytes, position }) => disk.read(bytes, position)));
     if (readHeader(content.image).magic !== IMAGE_MAGIC || readImageRecord(content.image) === null)
       throw new CopiesError(`the copy of the log on ${disk.name} is damaged`);
+    if (content.record.targetSectors > layout.lengthSectors)
+      throw new CopiesError(`the copy of the log on ${disk.name} is longer than its label`);
+    content.sectors = content.record.targetSectors;
     return content;
+  }
+
+  /** The same log in a longer layout, with the bits of that length. Its header and record stay. */
+  lengthened(layout: Layout, sectors: number, allocate: Allocate): CopyContent {
+    const next = new CopyContent(layout, allocate);
+    const { written } = this;
+    next.sectors = this.sectors;
+    next.#written.set(written.bytes, BITMAP_OFFSET);
+    next.image.set(this.image);
+    lengthenImage(next.image, sectors, (region) => written.get(region));
+    next.image.set(this.image.subarray(0, BITMAP_OFFSET));
+    return next;
+  }
+
+  /** Records the length for which {@link lengthened} has made the bits, and returns what has changed. */
+  recordLength(targetSectors: number): Piece[] {
+    this.sectors = targetSectors;
+    const regionCount = this.#regionCount;
+    writeHeader(this.image, regionCount);
+    writeImageRecord(this.image, { ...this.record, targetSectors, regionCount });
+    return [this.#imagePiece(0, COPY_BLOCK_BYTES)];
+  }
+
+  get #regionCount(): number {
+    return Math.ceil(this.sectors / this.#layout.regionSectors);
   }
 
   get record(): ImageRecord {
@@ -106,18 +137,20 @@ export class CopyContent {
    * clean or complete wins. The log then writes what it needs again, and never relies on a mark that one copy
    * lacks.
    *
-   * @param earlier what this process knew before. A lost node's late write may have undone some of it.
+   * @param before what this process knew. A lost node's late write may have undone some of it.
    */
-  merge(others: readonly CopyContent[], earlier?: CopyContent): Piece[] {
+  merge(others: readonly CopyContent[], before?: CopyContent): Piece[] {
     const pieces: Piece[] = [];
     for (let from = 0; from < this.image.byteLength; from += COPY_BLOCK_BYTES) {
       const to = from + COPY_BLOCK_BYTES;
       let [hasImage, hasWritten] = [true, true];
+      const earlier = before !== undefined && from < before.image.byteLength ? before : undefined;
       const halfMarked = this.#halfMarked(others, earlier, from);
       for (const other of others) {
         hasImage = !mergeImageBlock(this, other, from) && hasImage;
         hasWritten = !orInto(this.#written, other.#written, Math.max(from, BITMAP_OFFSET), to) && hasWritten;
       }
+      if (from === 0) this.sectors = this.record.targetSectors;
       for (const [word, bits] of halfMarked) (wordsOf(this.image)[word] as number) &= ~bits;
       hasImage &&= halfMarked.length === 0;
       if (Buffer.compare(this.image.subarray(from, to), CLEAN_BLOCK) !== 0) this.#recordDirty(from, to, null);
@@ -202,9 +235,10 @@ export class CopyContent {
   #recordDirty(from: number, to: number, onNew: ((region: number) => void) | null): void {
     const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
     const first = BITMAP_OFFSET / 4;
-    const end = Math.min(to / 4, first + Math.ceil(this.#regionCount / 32));
+    const regionCount = this.#regionCount;
+    const end = Math.min(to / 4, first + Math.ceil(regionCount / 32));
     for (let word = Math.max(from / 4, first); word < end; word++) {
-      const left = this.#regionCount - (word - first) * 32;
+      const left = regionCount - (word - first) * 32;
       const bits = ~((clean[word] as number) | (written[word] as number)) & (left < 32 ? 2 ** left - 1 : -1);
       if (bits === 0) continue;
       this.#due.add(4 * word - ((4 * word) % COPY_BLOCK_BYTES));
@@ -260,7 +294,7 @@ export function firstContent(
 /** Takes in one block of another copy's image, as {@link CopyContent.merge} says. True if the two differed. */
 export function mergeImageBlock(own: LogContent, other: LogContent, from: number): boolean {
   const headDiffers = from === 0 && !isSame(own.image, other.image, 0, BITMAP_OFFSET);
-  if (headDiffers && claimsOf(other.record) > claimsOf(own.record))
+  if (headDiffers && outranks(other.record, own.record))
     own.image.set(other.image.subarray(0, BITMAP_OFFSET));
   return (
     orInto(own.image, other.image, Math.max(from, BITMAP_OFFSET), from + COPY_BLOCK_BYTES) || headDiffers
@@ -289,6 +323,10 @@ function hasMoreBits(a: Uint8Array, b: Uint8Array, from: number, to: number): bo
     if (((own[word] as number) & ~(other[word] as number)) !== 0) return true;
   return false;
 }
+
+/** All nodes must read the same length from the copies of an interrupted growth. */
+const outranks = (one: ImageRecord, other: ImageRecord): boolean =>
+  (claimsOf(one) - claimsOf(other) || one.targetSectors - other.targetSectors) > 0;
 
 const claimsOf = ({ devices, tracksLegs }: ImageRecord): number =>
   2 * devices.filter(isComplete).length + (tracksLegs === true ? 1 : 0);

@@ -70,8 +70,8 @@ export class LabelledDisk {
   }
 
   /** Writes the other slot. The fields that belong to this disk are not taken from `next`. */
-  async write(next: Label): Promise<void> {
-    const { leg, hasOldData, sequence } = this.label;
+  async write(next: Label, hasOldData = this.label.hasOldData): Promise<void> {
+    const { leg, sequence } = this.label;
     const label = { ...next, leg, hasOldData, sequence: sequence + 1 };
     const slot = 1 - this.#slot;
     const bytes = this.#allocate(LABEL_BYTES);

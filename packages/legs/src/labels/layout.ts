@@ -1,4 +1,5 @@
 import { imageBytes } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { SECTOR_BYTES } from '@dmlog/protocol';
 import { REGION_SECTORS_MAX, REGION_SECTORS_MIN } from '../resync-state.js';
 
@@ -23,7 +24,7 @@ const MIB = 1 << 20;
 export const COPY_BLOCK_BYTES = 4096;
 export const IMAGE_AT = MIB;
 /** Some formats have their signature at the end of a device. The mirror's end must not be the disk's. */
-const TAIL_BYTES = MIB;
+export const TAIL_BYTES = MIB;
 const DATA_ALIGNMENT_BYTES = 4 * MIB;
 /** The bitmaps have room for so many times the regions. */
 const ROOM = 4;
@@ -72,6 +73,14 @@ export function layoutFor(diskBytes: number): Layout {
   const offset = Math.ceil((IMAGE_AT + 2 * area) / DATA_ALIGNMENT_BYTES) * DATA_ALIGNMENT_BYTES;
   const length = Math.max(0, Math.floor((diskBytes - offset - TAIL_BYTES) / MIB) * MIB);
   return { dataOffsetSectors: offset / SECTOR_BYTES, lengthSectors: length / SECTOR_BYTES, regionSectors };
+}
+
+/** The greatest length, in whole MiB, that a mirror of this layout can get on a disk of this size. */
+export function sectorsMaxOf(layout: Layout, diskBytes: number): number {
+  const regions = Math.min(REGIONS_MAX, (writtenAtOf(layout) - IMAGE_AT - BITMAP_OFFSET) * 8);
+  const room = diskBytes - legBytesOf({ ...layout, lengthSectors: 0 });
+  const bytes = Math.min(room, regions * layout.regionSectors * SECTOR_BYTES);
+  return (Math.floor(bytes / MIB) * MIB) / SECTOR_BYTES;
 }
 
 /**

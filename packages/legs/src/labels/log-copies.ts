@@ -14,8 +14,10 @@ import {
   whyNotBehind,
 } from './epochs.js';
 import { FirstWrites } from './first-writes.js';
+import { writeLegLabel } from './growth.js';
 import { type Label, LISTED_LEGS_MAX } from './label.js';
 import { CopiesError, LabelledDisk, type RawDisk } from './labelled-disk.js';
+import { isLayout } from './layout.js';
 import { unwritableWitness, type WitnessAccess, Witnesses } from './witnesses.js';
 
 /** The machine on which the copies are used. What it opens, {@link LogCopies} closes. */
@@ -46,6 +48,7 @@ export interface EpochStore {
 export interface EpochChange {
   readonly owner?: Label['owner'];
   readonly claim?: ClusterClaim;
+  readonly lengthSectors?: number;
   /** Legs leave even if the witness cannot be written. */
   readonly isForced?: boolean;
   /**
@@ -63,6 +66,8 @@ export interface ReadLog {
   readonly record: ImageRecord;
   /** False: the next write has to make the copies equal, or to begin an epoch. */
   readonly isSteady: boolean;
+  /** Each leg that could start the mirror was read, and has the length of this record. */
+  readonly isLengthAgreed: boolean;
 }
 
 interface LoadOptions {
@@ -75,9 +80,11 @@ interface LoadOptions {
 interface Session {
   /** The newest. */
   label: Label;
-  readonly content: LogContent;
+  content: LogContent;
   /** The legs whose labels could be read at first. */
   readonly present: readonly string[];
+  /** As of the read: see {@link ReadLog}. */
+  readonly isLengthAgreed: boolean;
   /** The disks that hold {@link content}, once they have the repairs. */
   copies: LabelledDisk[];
   repairs: readonly Piece[];
@@ -152,10 +159,10 @@ export class LogCopies {
   /** Reads the disks anew, and writes nothing. */
   read(): Promise<ReadLog> {
     return this.#enqueue(true, async (session) => {
-      const { label, content, repairs } = session;
+      const { label, content, repairs, isLengthAgreed } = session;
       this.#isWitnessToChange ||= await this.#hasFileAgain(label);
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
-      return { label, image: content.image, record: content.record, isSteady };
+      return { label, image: content.image, record: content.record, isSteady, isLengthAgreed };
     });
   }
 
@@ -195,6 +202,31 @@ export class LogCopies {
     isMarked: IsMarked = () => true,
   ): Promise<void> {
     return this.#write(image, runs, count, isMarked, false);
+  }
+
+  /** As of the last read or write: the recorded length in sectors. Null: that has failed. */
+  get sectors(): number | null {
+    return this.#session?.content.sectors ?? null;
+  }
+
+  /**
+   * Gives the log on legs the length of the table that is about to write it: first its bits, then the labels, and
+   * last its record. Rejects if the recorded length is greater.
+   */
+  growTo(sectors: number): Promise<void> {
+    return this.#enqueue(false, async (session) => {
+      const { content, label } = session;
+      if (!(content instanceof CopyContent) || sectors === content.sectors) return;
+      const layout = { ...label, lengthSectors: Math.max(sectors, label.lengthSectors) };
+      if (sectors < content.sectors || !isLayout(layout))
+        throw new CopiesError(`a log of ${content.sectors} sectors cannot serve a table of ${sectors}`);
+      const longer = content.lengthened(layout, sectors, this.#access.allocate);
+      session.content = longer;
+      session.repairs = longer.pieces;
+      await this.#repair(session);
+      await this.#change(session, { lengthSectors: layout.lengthSectors });
+      await this.#writeCopies(session, longer.recordLength(sectors));
+    });
   }
 
   /** `isFact`: the kernel acts as the record says, even if the write fails. */
@@ -327,12 +359,25 @@ export class LogCopies {
       if (content === undefined) throw (reads[0] as PromiseRejectedResult).reason;
       const copies = current.filter((_, i) => reads[i]?.status === 'fulfilled');
       await closeAll(disks.filter((disk) => !copies.includes(disk)));
+      const isLengthAgreed =
+        absentOf(label, copies.map(idOf)).length === 0 &&
+        others.every(({ sectors }) => sectors === content.sectors);
       const repairs = content.merge(others, earlier);
       if (content instanceof CopyContent && hasEmptyLeg(label, content.record))
         repairs.push(...content.doubtWritten());
       this.#recordEpoch(label);
       const wanted = this.#access.wanted?.(label) ?? wantedOf(content.record);
-      return { label, content, present, copies, repairs, wanted, failed: new Map(), dropped: [] };
+      return {
+        label,
+        content,
+        present,
+        isLengthAgreed,
+        copies,
+        repairs,
+        wanted,
+        failed: new Map(),
+        dropped: [],
+      };
     } catch (error) {
       await closeAll(disks);
       throw error;
@@ -506,6 +551,7 @@ export class LogCopies {
     mayKeep = true,
   ): Promise<boolean> {
     const { owner = session.label.owner, claim, isForced = false } = change;
+    const { lengthSectors = session.label.lengthSectors } = change;
     const members = session.copies.map(idOf);
     const leaves = absentOf(session.label, members).length > 0;
     // The disks were moved, and this leg has failed before it could learn that.
@@ -514,8 +560,11 @@ export class LogCopies {
     );
     if (unmoved !== undefined && !isForced) throw unwritableWitness(unmoved);
     const begin = async (witness: string | null): Promise<boolean> => {
+      // All labels of one epoch have the same length.
+      const keeps = mayKeep && lengthSectors === session.label.lengthSectors;
       const label = {
-        ...nextEpoch(session.label, members, witness, this.#access.newTag(), mayKeep),
+        ...nextEpoch(session.label, members, witness, this.#access.newTag(), keeps),
+        lengthSectors,
         owner,
         ...claim,
       };
@@ -523,7 +572,10 @@ export class LogCopies {
       // A joiner must not know of an epoch that the others could go on without.
       for (const isJoiner of [false, true]) {
         const copies = session.copies.filter((copy) => joiners.includes(copy) === isJoiner);
-        if (!(await this.#onEach(session, copies, (copy) => copy.write(label)))) return false;
+        if (
+          !(await this.#onEach(session, copies, (copy) => writeLegLabel(copy, label, this.#access.allocate)))
+        )
+          return false;
       }
       return true;
     };

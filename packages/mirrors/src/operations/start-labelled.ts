@@ -172,7 +172,8 @@ async function makeFromLabels(
   const sinceMs = Date.now();
   const line = await makeLabelledMirror(
     declaration,
-    facts.label,
+    // A growth changes the labels first.
+    { ...facts.label, lengthSectors: facts.record.targetSectors },
     { numbers, lacksLeg, copiesAll },
     environment,
   ).catch(async (cause: Error) => {

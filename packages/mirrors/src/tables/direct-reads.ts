@@ -157,9 +157,10 @@ export async function waitFor(
   isDone: () => Promise<boolean>,
   late: string,
   { signal }: MirrorEnvironment,
+  pollMs: number = POLL_MS.step,
 ): Promise<void> {
   const probe = async () => (await isDone()) || undefined;
-  if (!(await pollFor(probe, WAIT_MS_MAX, { pollMs: POLL_MS.step, signal })))
+  if (!(await pollFor(probe, WAIT_MS_MAX, { pollMs, signal })))
     throw new CommandFailure(ExitCode.NOT_DONE, late);
 }
 

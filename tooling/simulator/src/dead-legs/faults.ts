@@ -35,7 +35,7 @@ const RESYNC_FAULTS = [
 const READ_PATH_CHANCE = 0.01;
 const READ_PATH_FAULTS = ['killDaemon', 'killDaemon', 'repair', 'repair', ...RESYNC_FAULTS] as const;
 const GROWTH_FAULTS = ['killDaemon', 'killDaemon', 'handOver', 'crash', 'cutOff', 'leave'] as const;
-const GROWTH_FAULTS_MAX = 4;
+export const GROWTH_FAULTS_MAX = 4;
 const REPAIR_CHANCE = 0.002;
 /** Longer than a daemon watches a leg that has failed three times. */
 const WAIT_MS = 300_000;

@@ -209,8 +209,9 @@ function withAllFaults(world: LegParameters, random: Random): LegParameters {
   };
 }
 
-/** In these seeds of each family, a clustered mirror grows. */
-const meetsGrowth = (seed: number): boolean => seed % 1_000_000 > 420_000 && seed % 1_000_000 <= 440_000;
+/** In these seeds of each family, a clustered or labelled mirror grows. */
+export const meetsGrowth = (seed: number): boolean =>
+  seed % 1_000_000 > 420_000 && seed % 1_000_000 <= 440_000;
 
 export function legParametersOf(seed: number, steps: number | null): LegParameters {
   const random = new Random(seed, STREAM);

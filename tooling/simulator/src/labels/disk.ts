@@ -55,8 +55,14 @@ export class LabelledDisk extends Disk {
     return this.#record.record;
   }
 
+  /** With which it would start the mirror. */
+  get regionCount(): number {
+    return this.record?.regionCount ?? this.#parameters.regionCount;
+  }
+
+  /** A growth makes its new regions clean. */
   isClean(region: number): boolean {
-    return isCleanIn(this.#head.at(IMAGE_AT), region);
+    return region >= this.regionCount || isCleanIn(this.#head.at(IMAGE_AT), region);
   }
 
   /** By the format, a dirty region counts as written too. */

@@ -11,6 +11,7 @@ import {
   askingPermits,
   changeLabelledLegs,
   finishInterrupted,
+  growLabelled,
   type LegChange,
   labelNewDisks,
   newMirrorLabel,
@@ -62,8 +63,10 @@ export class Dmlogctl {
     const { parameters, disks, otherDisks } = this.#site;
     const [ids, witness] = [disks.map(() => newId()), otherDisks.length === 0 ? null : newId()];
     const where = { witnessDevice: witness, cluster: parameters.clustered ? '' : null };
+    const { layout, firstRegionCount = parameters.regionCount } = parameters;
+    const lengthSectors = firstRegionCount * layout.regionSectors;
     const label = {
-      ...newMirrorLabel(MIRROR_NAME, parameters.layout, ids, where),
+      ...newMirrorLabel(MIRROR_NAME, { ...layout, lengthSectors }, ids, where),
       mirror: labelledMirrorOf(LOG_UUID),
     };
     const wiped = async (disk: LabelledDisk, leg: string) => ({
@@ -98,6 +101,11 @@ export class Dmlogctl {
 
   async refresh(): Promise<void> {
     await refresh(this.#connect(), [LOG_UUID], {}, this.#environment);
+  }
+
+  async grow(regions: number): Promise<void> {
+    const size = `${regions * this.#site.parameters.layout.regionSectors}s`;
+    await growLabelled(MIRROR_NAME, { size }, this.#connect, this.#environment);
   }
 
   async changeLegs(change: LegChange): Promise<void> {

@@ -1,3 +1,4 @@
+import { GROWTH_FAULTS_MAX } from '../dead-legs/faults.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
@@ -60,6 +61,13 @@ export class LabelFaults {
     const isBusy = hosts.some(({ mapper }) => mapper.isBusy || mapper.routes?.isHot);
     const aimed = hosts.some(({ diskIo }) => diskIo.isWriting) ? parameters.aimedFaultRate : 0;
     const rate = parameters.faultRate * (isBusy ? BUSY_FACTOR : 1) + aimed;
+    // Only a whole mirror grows. So most faults wait for its halt.
+    if (
+      parameters.firstRegionCount !== undefined &&
+      !(isReloading && ledger.faultCount < GROWTH_FAULTS_MAX) &&
+      !random.chance(COLD_CHANCE)
+    )
+      return null;
     return random.chance(rate) ? random.pick(parameters.labelFaults) : null;
   }
 

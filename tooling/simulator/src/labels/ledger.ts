@@ -26,6 +26,8 @@ export class LabelLedger extends Ledger {
   hasLeftovers = false;
   /** A daemon has lost its state. Until the next table the kernel writes dirty regions to one leg. */
   isStateLost = false;
+  /** The length that a file system may have taken. */
+  promisedRegions = 0;
   readonly #subject: Subject;
   /** Regions in which a write has begun. */
   readonly #touched = new Set<number>();
@@ -51,6 +53,12 @@ export class LabelLedger extends Ledger {
     for (let i = 0; i < extent; i++) this.#mayBeWritten.add(region - (region % extent) + i);
     const from = bio.from + random.below(BLOCKS);
     return random.chance(0.5) ? bio : { ...bio, from, to: from + 1 };
+  }
+
+  override end(bio: Bio, ok: boolean): void {
+    super.end(bio, ok);
+    if (ok && bio.isWrite && bio.region !== FLUSH)
+      this.promisedRegions = Math.max(this.promisedRegions, bio.region + 1);
   }
 
   /** A cluster repairs a bad sector by a resync of its region, which then counts as written. */
@@ -102,6 +110,9 @@ export class LabelLedger extends Ledger {
     for (const disk of this.#loneStarters)
       if (disk.state !== 'dead' && lacksData(disk))
         throw new SimulationFailure('I6', `${disk.name} lacks a write, and would start the mirror alone`);
+    for (const disk of this.#loneStarters)
+      if (disk.state !== 'dead' && disk.regionCount < this.promisedRegions)
+        throw new SimulationFailure('I6', `${disk.name} would start the mirror with a former length`);
     for (const disk of members) {
       const isComplete = members.every((one) => callsComplete(one, disk));
       if (isComplete && lacksData(disk))

@@ -97,6 +97,7 @@ export class LabelOperator {
     coverage.saw('start forced');
     for (const { label } of disks) if (label !== null) this.#idsBeforeForce.add(label.leg);
     ledger.isAllWritten = true;
+    ledger.promisedRegions = 0;
     this.#wasRefused = false;
     this.#site.forgetOtherMachines();
     if (harm.needsWord) {
@@ -116,6 +117,16 @@ export class LabelOperator {
 
   async refresh(host: LabelHost): Promise<void> {
     if (this.#mayChange(host)) return this.#run(host, 'refresh', (dmlogctl) => dmlogctl.refresh());
+  }
+
+  async grow(host: LabelHost, regions: number): Promise<void> {
+    const { ledger, coverage } = this.#site;
+    if (!this.#mayChange(host) || regions <= host.mapper.regionCount) return;
+    return this.#run(host, `grow to ${regions} regions`, async (dmlogctl) => {
+      await dmlogctl.grow(regions);
+      ledger.promisedRegions = Math.max(ledger.promisedRegions, regions);
+      coverage.saw('labelled mirror grew');
+    });
   }
 
   /** `leg replace`, or `leg add`. The new disk may be a former leg. */

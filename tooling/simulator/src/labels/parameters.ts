@@ -5,6 +5,7 @@ import {
   LARGE_HOT_BYTES,
   type LegParameters,
   meetsDegradedLosses,
+  meetsGrowth,
 } from '../dead-legs/parameters.js';
 import { familyOf, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
@@ -86,7 +87,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared labels');
   const nodeIds = clustered ? [1, 2, 3].slice(0, random.pick([2, 2, 3])) : [1];
-  const regionCount = random.pick([3, 6, 12]);
+  const regionCount = meetsGrowth(seed) ? 16 : random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
   const directNodeIds = random.chance(0.85) ? nodeIds : [];
   const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35) && !meetsRebuilds(seed);
@@ -100,8 +101,13 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       lengthSectors: regionCount * REGION_SECTORS,
       regionSectors: REGION_SECTORS,
     },
+    ...(meetsGrowth(seed) ? { firstRegionCount: 3 } : {}),
     legCount: random.pick(meetsDrops(seed) || meetsRebuilds(seed) ? [3, 3, 3] : [2, 2, 3]),
-    hotRegions: [...new Set(Array.from({ length: regionCount }, () => random.below(regionCount)))],
+    hotRegions: [
+      ...new Set(
+        Array.from({ length: regionCount }, (_, i) => random.below(meetsGrowth(seed) ? i + 1 : regionCount)),
+      ),
+    ],
     witness: random.pick(clustered ? ['device', 'none'] : ['device', 'device', 'file', 'file', 'none']),
     oldDataChance: random.pick([0, 0, 0.5, 1]),
     haveCaches: random.chance(0.5),
@@ -162,6 +168,7 @@ export function describeLabelWorld(one: LabelParameters): string {
   return [
     one.clustered ? `${one.nodeIds.length} nodes` : 'one machine',
     `${one.legCount} labelled legs of ${one.regionCount} regions`,
+    ...(one.firstRegionCount === undefined ? [] : [`grown from ${one.firstRegionCount}`]),
     one.witness === 'none' ? 'no witness' : `a ${one.witness} as witness`,
     ...(one.oldDataChance > 0 ? ['old data'] : []),
     ...(one.haveCaches ? ['volatile caches'] : []),

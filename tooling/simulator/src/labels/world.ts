@@ -43,6 +43,7 @@ const BIOS_MAX = 8;
 /** Chance per step that a mirror which is not there is started, and that a node which is off boots. */
 const START_CHANCE = 0.05;
 const BOOT_CHANCE = 0.005;
+const GROWTH_CHANCE = 0.004;
 
 /** One run of a labelled mirror, from `create` on. */
 export class LabelWorld implements FaultSite {
@@ -177,6 +178,7 @@ export class LabelWorld implements FaultSite {
         random.begin(++this.stepNumber);
         if (only?.has(this.stepNumber) === false) continue;
         if (this.ledger.lostCache === null) await this.#drawFaults();
+        if (parameters.firstRegionCount !== undefined) await this.#drawGrowth();
         if (random.chance(REST_CHANCE)) this.#restUntilMs = this.nowMs + REST_MS;
         const isResting = this.nowMs < this.#restUntilMs;
         if (random.chance(parameters.load) && !isResting) this.#use(random.pick(hosts));
@@ -198,6 +200,14 @@ export class LabelWorld implements FaultSite {
     if (!this.exposure.isUncovered) this.#links?.draw();
     if (this.parameters.badSectorRate > 0) this.#badSectors.draw();
     if (this.parameters.cacheLossRate > 0) this.#lostCaches.draw();
+  }
+
+  /** A region at a time. The last one is left for the time after the faults. */
+  async #drawGrowth(): Promise<void> {
+    const { random, hosts, parameters } = this;
+    if (!random.chance(GROWTH_CHANCE)) return;
+    const host = random.pick(hosts);
+    await this.operator.grow(host, Math.min(host.mapper.regionCount + 1, parameters.regionCount - 1));
   }
 
   /** Before the first step, and without faults. */
@@ -271,7 +281,15 @@ export class LabelWorld implements FaultSite {
         this.otherDisks.some(({ worksForAll }) => !worksForAll) ||
         mapper.table.paths.some(({ disk }) => disk?.worksForAll !== true || disk.bad.size > 0);
     }
+    if (hosts.length > 1) for (const host of hosts) this.#doubtPulled(host);
     if (this.stepNumber % 16 === 0 && this.#unfinished() === null) this.#sawWhole();
+  }
+
+  /** Without its state a node cannot tell which disk was pulled from its table. It may be any that the table lacks. */
+  #doubtPulled({ hasLostState, mapper }: LabelHost): void {
+    const held = hasLostState ? (mapper.table?.paths ?? []) : [];
+    if (held.every(({ works }) => works)) return;
+    for (const leg of this.harm.sound) if (!held.some(({ disk }) => disk === leg)) this.harm.hit(leg);
   }
 
   #sawWhole(): void {
@@ -348,7 +366,7 @@ export class LabelWorld implements FaultSite {
     this.#repairWitness();
     const lost = (): string | null =>
       this.ledger.isStateLost ? 'no reload after the loss of the state' : null;
-    await this.#reach(() => this.#unfinished() ?? waiting() ?? lost(), true);
+    await this.#reach(() => this.#unfinished() ?? waiting() ?? lost() ?? this.#tooShort(), true);
     this.ledger.checkEqual(this.legs);
     await this.#reach(() => this.#stillDirty(), false);
   }
@@ -392,6 +410,8 @@ export class LabelWorld implements FaultSite {
     if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
       return this.#faults.powerCut(false, false);
     if (!mapper.isOpen || mapper.isBusy || this.hosts.some(({ command }) => command !== null)) return;
+    if (this.#tooShort() !== null && this.#unfinished() === null && random.chance(0.5))
+      return operator.grow(host, parameters.regionCount);
     const [region = 0] = parameters.hotRegions;
     const dead = legs.find(({ state }) => state === 'dead');
     // A daemon without its state learns of the mirror by a request, and hot writes make none.
@@ -409,6 +429,11 @@ export class LabelWorld implements FaultSite {
     // Only a table that has seen no fault is taken for whole.
     else if (ledger.isStateLost && !parameters.losesStateAlone && mapper.table?.hasSeenFault === true)
       await operator.refresh(host);
+  }
+
+  #tooShort(): string | null {
+    const short = this.hosts.find(({ mapper }) => mapper.regionCount < this.parameters.regionCount);
+    return short === undefined ? null : `the mirror of node ${short.nodeId} does not grow`;
   }
 
   /** Says what an idle mirror has not given back, or is null. */

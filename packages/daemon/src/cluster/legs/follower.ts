@@ -29,6 +29,8 @@ import { LegReporter } from './reporter.js';
 export interface LegHost extends NamedHost {
   /** What this node has marked stays dirty, and is in doubt after its next suspend. */
   losesWrites(): void;
+  /** See `ClusteredLog.foundSuspended`. */
+  foundSuspended(): void;
   /** Leaves the group, and forgets its state. A halted node then joins it again. */
   yieldConnection(): void;
   /** The record on the log device. Null: there is none, or it cannot be read. Never rejects. */
@@ -251,6 +253,8 @@ export class LegFollower {
   async #halt(table: SeenTable, id: string, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const admissions = this.#admissions;
     await this.#suspend(table);
+    // The writer waits until this node's marks are gone.
+    if (admissions === this.#admissions && this.state.isHalted) this.#init.host.foundSuspended();
     // Rule: the survivor proves that it works.
     const toDrop = dueToDrop(legs, [...reports, this.report]);
     const unflushed: Leg[] = [];

@@ -8,8 +8,7 @@ import type { LegCoordinator } from './leg-coordinator.js';
  * failure.
  */
 export async function requestGrowth(coordinator: LegCoordinator, sectors: number): Promise<string | null> {
-  const { growth, reports, devices } = coordinator;
-  if (devices.labelled !== undefined) return 'its labels set its length';
+  const { growth, reports } = coordinator;
   if (growth.isUnderWay || growth.isRequested || requestedSectors(reports.values()) > 0)
     return 'another change is under way';
   if (sectors === growth.sectors) return null;

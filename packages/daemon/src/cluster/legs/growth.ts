@@ -56,6 +56,7 @@ export class Growth implements SizedReplica {
       onError: (error, isNew) => logFailedChange({ uuid: host.uuid, logger }, error, isNew),
     });
     length.add(this);
+    if (host.replica.parameters.labelled === true) init.follower.report.growsLabels = true;
     host.replica.controls.onRefused = () => {
       if (!init.follower.state.isHalted) return;
       length.isInDoubt = true;

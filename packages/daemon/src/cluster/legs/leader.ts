@@ -117,7 +117,11 @@ export class LegLeader {
     for (const effect of effects) {
       if (effect.kind === 'record') replica.image?.record.change(recordedOf(effect.legs));
       else if (effect.kind === 'dirty')
-        this.#areLackingDirty = doubtLacking(replica, effect.regions === 'all', labelled?.unwritten());
+        this.#areLackingDirty = doubtLacking(
+          replica,
+          effect.regions === 'all',
+          labelled?.unwritten(replica.parameters.regionCount),
+        );
       else labelled?.retryFailed?.();
       this.wantsStep = true;
     }

@@ -1,6 +1,6 @@
 import { SECTOR_BYTES } from '@dmlog/base';
 import { blockFacts } from '@dmlog/block-device';
-import type { Leg, MirrorLegs } from '@dmlog/legs/internal';
+import { type Leg, type MirrorLegs, TAIL_BYTES } from '@dmlog/legs/internal';
 import {
   type ComparedMirror,
   type Fitness,
@@ -87,7 +87,8 @@ export class NodeLegs {
     for (const { id, name, offsetSectors } of legs) {
       const facts = await blockFacts(this.numbers.get(id) ?? '').catch(() => null);
       if (facts === null) return `leg ${name} is not found`;
-      const room = facts.sizeBytes / SECTOR_BYTES - offsetSectors;
+      const tailBytes = this.#devices.labelled === undefined ? 0 : TAIL_BYTES;
+      const room = (facts.sizeBytes - tailBytes) / SECTOR_BYTES - offsetSectors;
       if (room < sectors)
         return `leg ${name} has room for ${room} of ${sectors} sectors: enlarge or rescan it`;
     }

@@ -19,7 +19,13 @@ import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
 import { requireSameDisks } from '../../failover/leg-search.js';
-import { linesWithLegs, mirrorLineOf, readLegHealth, withMirrorLine } from '../../failover/tables.js';
+import {
+  linesWithLegs,
+  mirrorLineOf,
+  mirrorSectorsOf,
+  readLegHealth,
+  withMirrorLine,
+} from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
 import type { NodeDevices } from './node-devices.js';
 import { NodeLegs } from './node-legs.js';
@@ -104,12 +110,13 @@ export class OwnTable {
     if (device === null) return null;
     const line = mirrorLineOf(device.lines, this.#uuid);
     const numbers = legsIn(line).map((leg) => leg.device);
-    const legs: SeenLeg[] = await Promise.all(
-      numbers.map((number) =>
-        search
-          .look(number)
-          .catch(() => this.#unplugged(number, expected[numbers.indexOf(number)] ?? expected.at(-1))),
-      ),
+    const present = await Promise.all(numbers.map((number) => search.look(number).catch(() => null)));
+    // An outdated table has other legs in these places. A guess must not name a leg that works.
+    const unseen = expected.filter((id) => !present.some((leg) => leg?.identity === id));
+    const guess = (number: string): string | undefined =>
+      unseen.find((id) => id === expected[numbers.indexOf(number)]) ?? unseen.at(-1);
+    const legs: SeenLeg[] = numbers.map(
+      (number, at) => present[at] ?? this.#unplugged(number, guess(number)),
     );
     for (const { identity, deviceNumber, isPulled } of legs)
       if (identity !== null && deviceNumber !== null && !(isPulled && this.legs.numbers.has(identity)))
@@ -199,6 +206,8 @@ export class OwnTable {
 
   /** A table that an earlier daemon has loaded holds its legs, and a search by labels passes over those. */
   async clearInactive({ device }: SeenTable): Promise<void> {
+    // During a growth this replica has no other table.
+    if (mirrorSectorsOf(device.lines, this.#uuid) !== this.#sectors) return;
     if (this.#devices.labelled !== undefined) await this.#devices.act(['clear', device.name]);
   }
 

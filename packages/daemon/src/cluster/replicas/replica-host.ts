@@ -136,7 +136,7 @@ export class ReplicaHost {
       this.#epoch = new SharedEpoch(
         this,
         sharedRecord(parts.state, init.uuid, 'epoch'),
-        kept?.history != null,
+        kept?.history != null || this.coordinator?.growth.isUnderWay === true,
       );
       init.labelled.shareEpochs?.(this.#epoch);
     }
@@ -193,20 +193,7 @@ export class ReplicaHost {
     this.coordinator?.resumes(isOther);
     log.legs?.invalidate();
     this.#copies?.use();
-    const labelled = log.store?.labelled;
-    if (labelled !== undefined) {
-      labelled.onFailed = (deviceNumber) => {
-        this.coordinator?.failLeg(deviceNumber);
-        // A leg without a copy of the log is not prepared for first writes, so no region may become clean.
-        this.losesWrites();
-      };
-      labelled.onWriteDue = () => {
-        // The writer reads the image again, and so finds that it has to write.
-        if (this.replica.image?.buffer == null) return;
-        this.replica.image.lookAgain();
-        this.#parts.onTickNeeded();
-      };
-    }
+    this.#watchCopies();
     if (reconnected && !this.#marksUnknown) {
       this.#parts.logger.warn(
         { uuid: this.uuid },
@@ -214,6 +201,24 @@ export class ReplicaHost {
       );
     }
     this.#marksUnknown = reconnected;
+  }
+
+  /** The replicas of all lengths share the copies on the legs. This one hears of them from now on. */
+  #watchCopies(): void {
+    const labelled = this.#current?.store?.labelled;
+    if (labelled === undefined || this.#epoch === null) return;
+    labelled.shareEpochs?.(this.#epoch);
+    labelled.onFailed = (deviceNumber) => {
+      this.coordinator?.failLeg(deviceNumber);
+      // A leg without a copy of the log is not prepared for first writes, so no region may become clean.
+      this.losesWrites();
+    };
+    labelled.onWriteDue = () => {
+      // The writer reads the image again, and so finds that it has to write.
+      if (this.replica.image?.buffer == null) return;
+      this.replica.image.lookAgain();
+      this.#parts.onTickNeeded();
+    };
   }
 
   /**
@@ -284,7 +289,7 @@ export class ReplicaHost {
     this.fence?.close();
     this.coordinator?.close(isGone);
     this.standby?.close();
-    if (isGone) this.#epoch?.discard();
+    if (isGone && !this.#hasSuccessor) this.#epoch?.discard();
   }
 
   /**
@@ -335,6 +340,10 @@ export class ReplicaHost {
 
   losesWrites(): void {
     this.step((effects) => this.replica.legsSeen(true, effects));
+  }
+
+  foundSuspended(): void {
+    if (this.#current?.copier?.isBusy !== true) this.#current?.log.foundSuspended();
   }
 
   mapperDevice(): Promise<MapperDevice | null> {
@@ -459,6 +468,8 @@ export class ReplicaHost {
     this.times.begin();
     this.connection.join({
       joined: (self) => {
+        // A growth joins without a RESUME.
+        if (this.coordinator?.growth.isUnderWay === true) this.#watchCopies();
         this.replica.joined(self, randomInt(1, NONCE_END));
         this.#warnings.joined();
       },

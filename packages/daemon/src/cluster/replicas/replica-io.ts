@@ -107,7 +107,8 @@ export class ReplicaIo {
     if (state === null || state.needReload.size === 0) return false;
     const marks = Math.max(...[...state.needReload].map((id) => state.nodes.get(id)?.marks.count ?? 0));
     if (marks <= FIRST_MARKS_MAX) return false;
-    const unwritten = table()?.store?.labelled?.unwritten()?.count ?? parameters.regionCount;
+    const unwritten =
+      table()?.store?.labelled?.unwritten(parameters.regionCount)?.count ?? parameters.regionCount;
     return marks > parameters.regionCount - unwritten + FIRST_MARKS_MAX;
   }
 

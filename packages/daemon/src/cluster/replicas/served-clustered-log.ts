@@ -40,7 +40,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
   readonly #events: LegEvents;
-  /** Null for a bare mirror. */
+  /** Null if its legs are bare, and left to the operator. */
   readonly #gate: ReconnectGate | null;
   #closed = false;
 
@@ -79,13 +79,13 @@ export class ServedClusteredLog implements Served, HostedLog {
         : new SharedCopier({ host, coordinator, limits, lostBlocks, reply, logger });
     const labelled = this.store?.labelled;
     this.#gate =
-      labelled === undefined
+      labelled === undefined && (coordinator === null || legs?.mayWrite === undefined)
         ? null
         : new ReconnectGate({
             log,
-            prepare: () => this.#readMarkable(labelled),
+            prepare: async () => labelled && this.#readMarkable(labelled),
             // The log has the parameters of the table that came first.
-            isLive: () => hasLivePermit(init.parameters.permit, labelled),
+            isLive: async () => labelled === undefined || hasLivePermit(init.parameters.permit, labelled),
             reply,
             whenServed: (run) => host.io.whenServing(() => this.#closed || run()),
           });
@@ -176,7 +176,8 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   /** After a loss of state this node marks only what its kernel may have marked, so the rest stays unwritten. */
   async #readMarkable(labelled: LabelledLegs): Promise<void> {
-    const markable = (await withTimeout(labelled.findMarkable(), MARKABLE_MS_MAX)) ?? null;
+    const markable =
+      (await withTimeout(labelled.findMarkable(this.parameters.regionCount), MARKABLE_MS_MAX)) ?? null;
     const { controls } = this.host.replica;
     controls.markable = markable;
     controls.areMarksDurable = labelled.hasDurableMarks === true;
