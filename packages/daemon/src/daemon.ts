@@ -220,14 +220,6 @@ class Daemon implements RunningDaemon {
     const hasOwnMirrors = hasOwnDevices && parts.openStore === undefined;
     if (hasOwnMirrors) prepareShells();
     this.#health = hasOwnDevices ? new HealthWatch(served, lostBlocks, logger) : null;
-    this.#lostLogs = hasOwnDevices
-      ? new LostLogs({
-          run: parts.dmsetup ?? concurrentDmsetup,
-          hasCluster: this.#cluster !== null,
-          askAgainAround: (seq) => askAgain(seq, [], (bytes, port) => transport.send(bytes, port)),
-          logger,
-        })
-      : null;
     const logTypes: LogTypes = parts.logTypes ?? new Map();
     this.#factory = new LogFactory({
       logs,
@@ -274,6 +266,15 @@ class Daemon implements RunningDaemon {
       this.#ticker.start();
       this.#readPaths.restored(log);
     };
+    this.#lostLogs = hasOwnDevices
+      ? new LostLogs({
+          run: parts.dmsetup ?? concurrentDmsetup,
+          hasCluster: this.#cluster !== null,
+          factory: this.#factory,
+          askAgainAround: (seq) => askAgain(seq, [], (bytes, port) => transport.send(bytes, port)),
+          logger,
+        })
+      : null;
     this.#restorer = new LogRestorer({ ...common, onRestored });
     this.#constructs = new LogConstructor({ ...common, restorer: this.#restorer, send: sendLate });
     this.#dispatcher.constructWith(this.#constructs);

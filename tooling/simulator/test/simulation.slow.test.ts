@@ -54,6 +54,21 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // A labelled mirror grows while the command is killed, a leg dies, or a halted node cannot reach a leg.
+  7_420_011, 7_420_018, 7_420_085, 8_420_262,
+  // One of three bare legs is dropped, and the first dies in the resync.
+  9_002_002, 9_002_596, 9_002_933,
+  // The first leg fails during `leg replace`, during a suspend, or just before the state is lost.
+  9_002_927, 9_004_480, 9_003_223,
+  // A table that was replaced reconnects beside the live one.
+  9_002_426,
+  // The power is cut after a read through the mirror has met a bad sector.
+  9_004_964,
+  // Both legs fail an fsync under a core log, and work again.
+  1_961_535,
+  // A halted node has lost its state: its marks block a drop, its daemon restarts, or its table has a pulled disk.
+  10_000_862,
+  10_000_927, 12_001_257,
   // A bare mirror loses its state: with dirty regions, during a drop, and beside an abandoned table.
   9_000_005, 9_000_042, 9_000_087, 9_000_089, 9_000_481, 9_001_025, 9_001_059,
   // The same in a cluster: during a halt, during a start, and after PRESUSPEND.
@@ -341,6 +356,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     'leg came back stale',
     'leg replaced',
     'cluster grew its mirror',
+    'labelled mirror grew',
     'cluster went back to its old length',
     'boot with a stale leg first',
     'read went to a leg directly',

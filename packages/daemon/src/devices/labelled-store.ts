@@ -20,7 +20,7 @@ import {
   lengthenImage,
   whyNotBehind,
 } from '@dmlog/legs/internal';
-import { readHeader, readImageRecord } from '@dmlog/log';
+import { readHeader, readImageRecord, writeImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
 import { copiesAccess, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
@@ -344,11 +344,17 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
     mirror.leftLegs = label.legs.flatMap(({ id, state }) => (state === 'member' ? [] : id));
     if (label.witnessDevice !== null) mirror.watchWitness();
     target.fill(0, image.byteLength).set(image.subarray(0, target.byteLength));
-    // The first write of a longer table makes this true.
-    if (sectors > record.targetSectors)
-      lengthenImage(target, sectors, (region) => copies.written?.get(region) !== false);
+    // The first write of a longer table makes this true. A cluster decides by the record whether it grows.
+    const grows = sectors > record.targetSectors;
+    if (grows) lengthenImage(target, sectors, (region) => copies.written?.get(region) !== false);
+    if (grows && !label.isClustered)
+      writeImageRecord(target, {
+        ...record,
+        targetSectors: sectors,
+        regionCount: readHeader(target).regionCount,
+      });
     // A read must not write, as another node may be the writer. An outdated header makes the log write.
-    if (!isSteady) outdateHeader(target);
+    if (!isSteady || grows) outdateHeader(target);
   };
   const { compare: _compare, ...others } = legs;
   return {

@@ -20,6 +20,7 @@ const FLUSH_MS_MAX = 1000;
 
 interface Mirror extends Pick<WatchedMirror, 'recorded' | 'record' | 'labelled' | 'isLive' | 'isInSync'> {
   readonly failover: object | null;
+  readonly isManaged: boolean;
   readonly survivors: SurvivorCheck | null;
   /** The record, in which a leg that a command is about to remove still counts as complete. */
   readonly recordWithLeaving: RecordedLegs | null;
@@ -152,10 +153,10 @@ export class FailedLegs implements MirrorFailures {
     }
   }
 
-  /** Keeps a labelled log from recording the failure by itself, until {@link settle}. */
+  /** Keeps the log from recording the failure by itself, until {@link settle}. That would leave one leg complete. */
   awaitVerdict(): void {
     const { mirror, disk } = this.#init;
-    if (disk !== null && mirror.labelled !== undefined) disk.awaitsVerdict = mirror.failover !== null;
+    if (disk !== null && mirror.isManaged) disk.awaitsVerdict = mirror.failover !== null;
   }
 
   settle(isDrop = false): void {
@@ -164,6 +165,10 @@ export class FailedLegs implements MirrorFailures {
     if (disk?.awaitsVerdict !== true || (isDrop && this.#areAllStale)) return;
     disk.awaitsVerdict = false;
     if (mirror.isLive) step((effects) => disk.recordLostWrites(effects));
+  }
+
+  settleUnread(): void {
+    this.settle(this.#init.mirror.survivors?.explainByRead() === true);
   }
 
   /** The record names each leg that may have lost writes, so the others stay complete. */

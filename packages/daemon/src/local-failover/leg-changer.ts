@@ -133,7 +133,9 @@ export class LegChanger {
     const { onNoFailure } = watch;
     watch.onNoFailure = null;
     if (next !== null) return this.#drop(mirror, device, mirror.recorded ?? recorded, next);
-    mirror.failures.settle();
+    const isOnlyUnread = failed.length === 0 && seen.some(({ health }) => health === 'R');
+    if (isOnlyUnread) mirror.failures.settleUnread();
+    else mirror.failures.settle();
     if (!watch.isSuspect) mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
     if (failed.length === 0) return this.#keepLegs(mirror, device, seen, onNoFailure);
     const dead = used.filter(({ id }) => report.failed.includes(id));

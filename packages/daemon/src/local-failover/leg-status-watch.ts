@@ -8,7 +8,8 @@ import { type Polled, TableEvents } from './table-events.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 interface LegStatusWatchInit {
-  readonly mirror: Polled & Pick<WatchedMirror, 'uuid' | 'recorded' | 'isInSync' | 'memory'>;
+  readonly mirror: Polled &
+    Pick<WatchedMirror, 'uuid' | 'recorded' | 'isInSync' | 'memory' | 'acknowledgesFailed'>;
   /** Null for a core log. */
   readonly disk: DiskLog | null;
   /** The kernel must not forget a failed leg before the next table, even if the leg cannot be dropped. */
@@ -27,7 +28,7 @@ export class LegStatusWatch {
   readonly #events: TableEvents;
   /** The letters may show a failure that this process has not seen. */
   #areDue: boolean;
-  /** With `keepsLetters`: the letters have shown a failed write or flush. */
+  /** The letters have shown a failed write or flush. A kernel that forgot it would write one leg alone. */
   #hasDead = false;
   /** Resolves when the mirror's events were first checked. Null: that check is not under way. */
   #starting: Promise<void> | null = null;
@@ -65,7 +66,7 @@ export class LegStatusWatch {
   /** See `WatchedMirror.lettersRead`. */
   read(hasDead: boolean): void {
     this.#areDue = false;
-    this.#hasDead ||= hasDead && this.#init.keepsLetters;
+    this.#hasDead ||= hasDead && (this.#init.keepsLetters || this.#init.mirror.acknowledgesFailed === false);
     this.#events.hasFailed = false;
   }
 

@@ -78,6 +78,23 @@ export async function doubtDeadFirst(
   return rightFirst === 0 ? null : { reason, copies: false, rightFirst, areOthersComplete: true };
 }
 
+/**
+ * `sync` overrules the record. But a change of legs chooses its first leg before the previous table ends, and that
+ * leg may fail in between. Null: it has not, or no other leg is better. Never rejects.
+ */
+export async function doubtFailedFirst(
+  previous: RecordedLegs | null,
+  { devices = [], hidesFailures = false }: ImageSubject,
+): Promise<ImageDoubt | null> {
+  const had = previous?.devices.slice(0, previous.inTable) ?? [];
+  const entries = devices.map(({ deviceNumber }) => had.find((leg) => leg.deviceNumber === deviceNumber));
+  if (entries[0]?.staleSince == null || hidesFailures) return null;
+  const isSource = await Promise.all(entries.map((leg) => leg?.staleSince === null && isReadable(leg)));
+  const rightFirst = isSource.indexOf(true);
+  const reason = `the first leg, ${entries[0].name}, has failed since this table was loaded`;
+  return rightFirst < 0 ? null : { reason, copies: false, rightFirst };
+}
+
 const isPlugged = ({ deviceNumber }: Pick<RecordedLeg, 'deviceNumber'>): Promise<boolean> =>
   findLeg(deviceNumber ?? '').then(
     () => true,

@@ -129,6 +129,7 @@ export class ServedLegs implements WatchedMirror {
       legs: () => this.recordWithLeaving,
       probe,
       recordFailure: labelled === undefined ? (legs) => this.record(legs) : undefined,
+      hasLogDevice: () => this.logDevice !== null,
       checkHotWrites: () => checkHotWrites?.(),
       failedLegs: () => this.failures.unsound,
       recordUnflushed: (deviceNumber) => this.failures.addUnflushed([deviceNumber]),
@@ -283,6 +284,7 @@ export class ServedLegs implements WatchedMirror {
     const doubt = await failover.starts.judge(this, this.#disk, subject, {
       isRead,
       isReload: previous() !== null,
+      followsFailure: previous()?.log.summary().needsTable === 'lost-writes',
     });
     return { ...subject, doubt, recordsResync: true };
   }

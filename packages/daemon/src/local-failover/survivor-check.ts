@@ -25,10 +25,12 @@ interface SurvivorCheckInit extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   readonly legs: () => RecordedLegs | null;
   readonly probe: SurvivorProbe;
   /**
-   * For a bare mirror, whose record changes only if a leg has failed. Its next table then copies from the first
-   * survivor to all other legs. False: the record cannot be written.
+   * For a bare mirror, whose record changes only if a leg has failed. It is used while a state file has the record.
+   * False: that cannot be written.
    */
   readonly recordFailure?: ((legs: RecordedLegs) => Promise<boolean>) | undefined;
+  /** False: a state file has the record. */
+  readonly hasLogDevice?: () => boolean;
   /** See `DeviceIoInit`. */
   readonly checkHotWrites: () => Promise<void> | undefined;
   /** `major:minor` of the legs that have failed I/O of the daemon, which no letter shows. */
@@ -49,11 +51,15 @@ export class SurvivorCheck {
   /** Finds `major:minor` of the legs whose letters show no failure. */
   readonly #check: EndCheck<string[]>;
   #isVoid = false;
+  /** An earlier daemon may have known which leg has lost writes. */
+  readonly #wasLossInherited: boolean;
+  #isOnlyUnread = false;
   /** The write of a core log's state file. A disk log itself waits for its record. */
   #saving: Promise<void> | 'failed' | null = null;
 
   constructor(init: SurvivorCheckInit) {
     this.#init = init;
+    this.#wasLossInherited = init.disk?.needsTable === 'lost-writes';
     this.#check = new EndCheck({
       reply: init.reply,
       whenServed: init.whenServed,
@@ -78,6 +84,15 @@ export class SurvivorCheck {
   get areLettersReliable(): boolean {
     // After a failed FLUSH the kernel may have written one leg alone.
     return !this.#isVoid && this.#init.disk?.hasFailedFlush !== true && !this.#init.mayLackLetters();
+  }
+
+  /**
+   * A leg has failed a read, and none a write. The log takes that event for lost writes. True if nothing else can
+   * have caused its doubt, so that all legs stay complete.
+   */
+  explainByRead(): boolean {
+    this.#isOnlyUnread = !this.#wasLossInherited && this.#init.disk?.areHotWritesUnconfirmed === false;
+    return this.#isOnlyUnread;
   }
 
   /** The same table takes writes again. */
@@ -108,7 +123,8 @@ export class SurvivorCheck {
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
     const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
     // Only an earlier daemon knew which leg has lost writes.
-    const isUnexplained = disk?.needsTable === 'lost-writes' && survivors.length === table.length;
+    const isUnexplained =
+      disk?.needsTable === 'lost-writes' && survivors.length === table.length && !this.#isOnlyUnread;
     const isUnsure = isUnexplained || !this.areLettersReliable;
     if (isUnsure || survivors.length === 0) return disk?.withdrawSurvivors();
     if (!table.every(isAlive)) disk?.distrust(0, 0);
@@ -116,7 +132,8 @@ export class SurvivorCheck {
     const devices = legs.devices.map((leg) =>
       isComplete(leg) && !survivors.includes(leg) ? { ...leg, staleSince, isNew: false } : leg,
     );
-    if (recordFailure === undefined) disk?.recordSurvivors({ ...legs, devices });
+    const outlivesFailure = disk?.needsTable === 'lost-writes' && this.#init.hasLogDevice?.() === true;
+    if (recordFailure === undefined || outlivesFailure) disk?.recordSurvivors({ ...legs, devices });
     else if (devices.some((leg, at) => leg !== legs.devices[at]) && this.#saving === null) {
       const recording = recordFailure({ ...legs, devices });
       if (disk === null)

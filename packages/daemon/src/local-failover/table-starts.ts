@@ -9,7 +9,7 @@ import { type DmsetupPair, stopStart } from '../failover/block-stale-start.js';
 import type { LegSearch } from '../failover/leg-search.js';
 import { surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop } from './held-table.js';
-import { doubtDeadFirst, flushLeg } from './probe-legs.js';
+import { doubtDeadFirst, doubtFailedFirst, flushLeg } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 interface TableStartsInit {
@@ -20,6 +20,14 @@ interface TableStartsInit {
   readonly resumed: (mirror: WatchedMirror) => void;
   readonly isClosed: () => boolean;
   readonly logger: Logger;
+}
+
+interface TableStart {
+  /** The image was read. */
+  readonly isRead: boolean;
+  readonly isReload: boolean;
+  /** A leg has failed under the table that this one replaces. */
+  readonly followsFailure?: boolean;
 }
 
 /** Lets the table of a local mirror begin only with a complete leg first. For a core log it also records the legs. */
@@ -35,20 +43,33 @@ export class TableStarts {
     mirror: WatchedMirror,
     disk: DiskLog,
     subject: ImageSubject,
-    { isRead, isReload }: { readonly isRead: boolean; readonly isReload: boolean },
+    { isRead, isReload, followsFailure }: TableStart,
   ): Promise<ImageDoubt | null> {
     const { doubt, devices = [] } = subject;
     if (disk.hasLostState) {
       // This table may have begun long ago, and is replaced instead of removed.
       if (doubt?.rightFirst !== undefined) this.#demote(mirror, doubt);
     } else if (doubt?.rightFirst !== undefined) await this.refuse(mirror, doubt);
-    else if (isRead && isReload && survivorsOfDrop(devices, readImageRecord(disk.image), mirror.labelled))
+    else if (
+      isRead &&
+      isReload &&
+      mirror.labelled !== undefined &&
+      survivorsOfDrop(devices, readImageRecord(disk.image), mirror.labelled)
+    )
       mirror.facts.recordHeld(false);
     else if (doubt === null && isRead && !subject.renewal && disk.parameters.syncMode === 'default') {
       // A refused log stores no mark, so the kernel must hold its writes.
       const dead = subject.hidesFailures === true ? null : await doubtDeadFirst(disk.legs, subject);
       if (dead !== null) this.#demote(mirror, dead);
       return dead;
+    } else if (
+      followsFailure === true &&
+      disk.parameters.syncMode === 'sync' &&
+      mirror.labelled === undefined
+    ) {
+      const failed = await doubtFailedFirst(mirror.previousLegs ?? null, subject);
+      if (failed !== null) this.#demote(mirror, failed);
+      return failed ?? doubt;
     }
     return doubt;
   }

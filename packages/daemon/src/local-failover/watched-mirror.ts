@@ -19,6 +19,8 @@ export interface MirrorFailures {
   keepUnreadable(): boolean;
   /** The kernel may go on. `isDrop`: the failed legs are stale on stable media. Otherwise none can be dropped. */
   settle(isDrop?: boolean): void;
+  /** The same, if a leg has only failed a read. */
+  settleUnread(): void;
 }
 
 /** A mirror as the failover sees it. Its log records which legs are stale. */

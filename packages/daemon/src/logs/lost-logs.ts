@@ -1,13 +1,32 @@
 import { SYSTEM_ROOTS } from '@dmlog/block-device/internal';
-import { allTables, type Dmsetup, parseMirrorLine } from '@dmlog/device-mapper';
-import { anchoredMirror, innerName, innerUuid, logUuidOf, parseDevices } from '@dmlog/device-mapper/internal';
+import {
+  allTables,
+  type Dmsetup,
+  type LiveDevice,
+  type MirrorLine,
+  parseMirrorLine,
+} from '@dmlog/device-mapper';
+import {
+  anchoredMirror,
+  innerName,
+  innerUuid,
+  isClustered,
+  isLabelled,
+  logDeviceOf,
+  logUuidOf,
+  parseDevices,
+} from '@dmlog/device-mapper/internal';
 import { hasMapperDevices, mapperUuidsIn } from '@dmlog/mirrors/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
+import { closeStore } from '../devices/opened-store.js';
+import { refuseLongText } from './ctr-checks.js';
+import type { LogFactory } from './log-factory.js';
 
 interface LostLogsInit {
   readonly run: Dmsetup;
   readonly hasCluster: boolean;
+  readonly factory: Pick<LogFactory, 'parse' | 'openUnshared'>;
   /** Has the kernel repeat the requests around this sequence number that wait for an answer. */
   readonly askAgainAround: (seq: number) => void;
   readonly logger: Logger;
@@ -43,20 +62,31 @@ export class LostLogs {
   }
 
   async #reconnect(isLost: (uuid: string) => boolean): Promise<void> {
-    const { run, hasCluster, logger } = this.#init;
-    // The status of a mirror whose log is refused would never end.
-    const types = hasCluster ? ['disk', 'clustered-disk'] : ['disk'];
-    const hasLostLog = (line: string): boolean => {
-      const log = parseMirrorLine(line)?.log;
-      return log?.uuid !== undefined && isLost(log.uuid) && types.includes(log.type ?? '');
+    const { run, logger } = this.#init;
+    const reconnect = async ({ name, lines }: Pick<LiveDevice, 'name' | 'lines'>): Promise<void> => {
+      const mirror = lines.length === 1 ? parseMirrorLine(lines[0] as string) : null;
+      if (mirror?.log.uuid !== undefined && isLost(mirror.log.uuid) && (await this.#canServe(mirror)))
+        await run(['status', '--noflush', name]);
     };
     try {
-      const lost = parseDevices(await allTables(run)).filter(
-        ({ lines }) => lines.length > 0 && lines.every(hasLostLog),
-      );
-      await Promise.all(lost.map(({ name }) => run(['status', '--noflush', name])));
+      await Promise.all(parseDevices(await allTables(run)).map(reconnect));
     } catch (error) {
       logger.warn({ err: error }, 'mirrors without runtime state are served from their next request on');
+    }
+  }
+
+  /** The status of a mirror whose log is refused would never end, and would keep its table from being replaced. */
+  async #canServe({ lengthSectors, log }: MirrorLine): Promise<boolean> {
+    const { hasCluster, factory } = this.#init;
+    if (logDeviceOf(log) === null || (isClustered(log) && !hasCluster)) return false;
+    if (isLabelled(log)) return true;
+    const text = [lengthSectors, log.type, ...log.args].join(' ');
+    try {
+      refuseLongText(text);
+      closeStore(await factory.openUnshared(factory.parse(text), true));
+      return true;
+    } catch {
+      return false;
     }
   }
 }

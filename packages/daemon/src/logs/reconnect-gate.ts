@@ -1,5 +1,4 @@
 import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
-import { isRegionRequest } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import type { LateReply } from '../requests/served.js';
@@ -8,8 +7,8 @@ interface ReconnectGateInit {
   readonly log: Pick<DirtyLog, 'state'>;
   /** What has to precede the log's RESUME. Never rejects. */
   readonly prepare: () => Promise<void>;
-  /** Whether this is the device's live table. `isUsed`: the kernel has asked about a region, or for the status. Never rejects. */
-  readonly isLive: (isUsed: boolean) => Promise<boolean>;
+  /** Whether this is the device's live table. Never rejects. */
+  readonly isLive: () => Promise<boolean>;
   readonly reply: LateReply;
   /** Runs `run` now, or after a hand-over that fails. */
   readonly whenServed: (run: () => void) => void;
@@ -23,7 +22,6 @@ export class ReconnectGate {
   readonly #init: ReconnectGateInit;
   /** As of the last RESUME that the gate took. `unasked`: there was none. */
   #table: 'unasked' | 'unknown' | 'live' | 'idle' = 'unasked';
-  #isUsed = false;
 
   constructor(init: ReconnectGateInit) {
     this.#init = init;
@@ -39,19 +37,11 @@ export class ReconnectGate {
     const { log, reply, whenServed } = this.#init;
     const { type, seq } = view;
     if (log.state !== 'constructed') return false;
-    // A table whose writes are held asks about no region.
-    const isFirstUse = type === RequestType.STATUS_INFO && this.#table === 'idle' && !this.#isUsed;
-    this.#isUsed ||= isFirstUse;
-    if (isFirstUse || (type === RequestType.GET_SYNC_COUNT && this.awaitsReconnect)) {
+    if (type === RequestType.GET_SYNC_COUNT && this.awaitsReconnect) {
       effects.reply = ReplyKind.UNKNOWN;
       return true;
     }
-    if (type !== RequestType.RESUME) {
-      this.#isUsed ||= isRegionRequest(type) && !endsWork(view);
-      if (this.#table !== 'idle' || !endsWork(view)) return false;
-      effects.ack();
-      return true;
-    }
+    if (type !== RequestType.RESUME) return endsWork(view) && this.#takesLastRequest(seq, port, effects);
     if (this.#table === 'live') {
       this.#table = 'unknown';
       return false;
@@ -62,9 +52,26 @@ export class ReconnectGate {
     return true;
   }
 
+  /** The log would have the kernel reconnect again, and then take the image from the live table. */
+  #takesLastRequest(seq: number, port: number, effects: Effects): boolean {
+    const { isLive, reply, whenServed } = this.#init;
+    if (this.#table === 'idle') effects.ack();
+    if (this.#table !== 'unasked') return this.#table === 'idle';
+    // Beside a live log, the RESUME of the reconnect was answered without this gate.
+    this.#table = 'unknown';
+    effects.later();
+    void isLive().then((found) =>
+      whenServed(() => {
+        if (!found && this.#table === 'unknown') this.#table = 'idle';
+        reply(seq, port, Errno.EAGAIN);
+      }),
+    );
+    return true;
+  }
+
   async #isLive(): Promise<boolean> {
     await this.#init.prepare();
-    return this.#init.isLive(this.#isUsed);
+    return this.#init.isLive();
   }
 
   #answer(isLive: boolean): number {

@@ -1,10 +1,12 @@
-import { POLL_MS, waitUntil } from '@dmlog/base';
+import { POLL_MS, waitUntil, withTimeout } from '@dmlog/base';
 import { openLegs } from '@dmlog/block-device/internal';
 import { type DiskLog, type Effects, readImageRecord } from '@dmlog/log';
 import { distrustReason, type ImageSubject } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { LabelledLegs, Legs } from '../devices/opened-store.js';
 import { deviceOf, readLegHealth } from '../failover/tables.js';
+import type { LegFailover } from '../local-failover/leg-failover.js';
+import type { MemoryLegs } from '../local-failover/memory-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { TableFacts } from '../local-failover/table-facts.js';
 import type { LateReply, Served } from '../requests/served.js';
@@ -19,8 +21,10 @@ interface ReconnectedTableInit {
   readonly uuid: string;
   readonly disk: DiskLog;
   readonly legs: Legs | null;
+  readonly memory: Pick<MemoryLegs, 'saved'> | null;
   readonly labelled: LabelledLegs | undefined;
   readonly facts: TableFacts;
+  readonly failover: Pick<LegFailover, 'askStatus'> | null;
   /** Absent: the legs' letters cannot be read. */
   readonly probe: SurvivorProbe | undefined;
   readonly copies: Pick<CopierParts, 'replyValue' | 'openLegs'>;
@@ -36,6 +40,7 @@ export class ReconnectedTable {
   readonly #gate: ReconnectGate;
   readonly #copies: CopiesToStaleLegs;
   #hasFailedLeg = false;
+  #statusRequests = 0;
 
   constructor(init: ReconnectedTableInit) {
     const { disk, labelled, otherTables, copies } = init;
@@ -45,22 +50,28 @@ export class ReconnectedTable {
       ...init,
       log: disk,
       prepare: async () => void (await waitUntil(isAlone, WAIT_MS_MAX, POLL_MS.step)),
-      isLive: (isUsed) =>
-        labelled === undefined ? this.#isLiveBare(isUsed) : hasLivePermit(disk.parameters.permit, labelled),
+      isLive: () =>
+        labelled === undefined ? this.#isLiveBare() : hasLivePermit(disk.parameters.permit, labelled),
     });
     const { parameters } = disk;
     const legs = labelled ?? {
       survey: async () => (await init.legs?.survey?.(init.uuid)) ?? null,
-      readRecord: async () => readImageRecord(disk.image),
+      readRecord: async () => {
+        // Rule: an outdated log is never trusted.
+        const [saved = null, record] = [init.memory?.saved, readImageRecord(disk.image)];
+        if (saved === null) return record;
+        return saved.stamp === undefined ? saved : saved.stamp === record?.stamp ? record : null;
+      },
     };
     this.#copies = new CopiesToStaleLegs({ parameters, legs, openLegs: copies.openLegs ?? openLegs });
   }
 
-  /** Nothing tells two bare tables apart. So during a reload only its use shows which is live. */
-  async #isLiveBare(isUsed: boolean): Promise<boolean> {
-    const { uuid, probe } = this.#init;
-    if (isUsed || probe === undefined) return true;
-    return (await deviceOf(probe.ask, uuid).catch(() => null))?.state === 'live';
+  /** Bare tables look alike, but only the live one is asked for the device's status. In doubt it is this one. */
+  async #isLiveBare(): Promise<boolean> {
+    const { uuid, failover } = this.#init;
+    const before = this.#statusRequests;
+    const isAnswered = failover !== null && (await withTimeout(failover.askStatus(uuid), WAIT_MS_MAX));
+    return isAnswered !== true || this.#statusRequests > before;
   }
 
   get awaitsReconnect(): boolean {
@@ -75,6 +86,7 @@ export class ReconnectedTable {
   takes(view: FrameView, port: number, effects: Effects): boolean {
     const { disk, facts, copies, reply, whenServed } = this.#init;
     const { type, seq } = view;
+    if (type === RequestType.STATUS_INFO) this.#statusRequests++;
     if (type === RequestType.POSTSUSPEND && disk.state === 'resuming') {
       // The table has to end with a check of its legs.
       void waitUntil(() => disk.state !== 'resuming', WAIT_MS_MAX, POLL_MS.step).then(() =>

@@ -176,8 +176,10 @@ export class ServedLog implements Served, IoTable {
         ? new ReconnectedTable({
             disk: this.#disk,
             legs: this.legs,
+            memory: this.#memory,
             labelled,
             facts,
+            failover: this.#failover,
             probe: init.survivorProbe,
             copies: init.copies,
             otherTables: this.#otherTables,
@@ -605,6 +607,9 @@ export class ServedLog implements Served, IoTable {
         const checked = await check();
         return this.#resync === null ? checked : this.#resync.resumeDrop(disk, checked);
       });
+      // Nothing holds such a table, and a refused log would leave its writes out of the image.
+      const isUnheld = subject?.doubt?.copies === false && !this.#mirrorLegs.facts.hasWrongFirst;
+      if (isUnheld && disk.hasLostState && this.#start === null) return null;
       await this.#start?.flushLeavingLegs(subject);
       return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
     };

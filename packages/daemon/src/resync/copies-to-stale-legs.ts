@@ -60,7 +60,10 @@ export class CopiesToStaleLegs {
     const stale: LegIo[] = [];
     for (const { identity, deviceNumber, offsetSectors, name = '' } of table ?? []) {
       if (identity === null || deviceNumber === null) continue;
-      const isSource = record?.devices.some((one) => one.identity === identity && isComplete(one));
+      const entries = record?.devices.filter((one) => one.identity === identity) ?? [];
+      // Disks may share an identity.
+      if (entries.length > 1) continue;
+      const isSource = entries.some(isComplete);
       const opened = await openLegs([{ name, deviceNumber, offsetSectors }]).catch(() => []);
       (isSource ? sources : stale).push(...opened);
     }

@@ -71,6 +71,7 @@ export function noFailures(): MirrorFailures {
     flushBegins: () => {},
     keepUnreadable: () => false,
     settle: () => {},
+    settleUnread: () => {},
   };
 }
 

@@ -46,8 +46,8 @@ export async function writeLegLabel(leg: LabelledDisk, next: Label, allocate: Al
   const sample = allocate(Math.min(bytes, SAMPLE_BYTES));
   const step = Math.max(sample.length, Math.ceil(bytes / SAMPLES / COPY_BLOCK_BYTES) * COPY_BLOCK_BYTES);
   let hasData = false;
-  for (let at = 0; at + sample.length <= bytes && !hasData; at += step)
-    hasData = await leg.disk.read(sample, from + at).then(
+  for (let at = 0; at < bytes + step && !hasData; at += step)
+    hasData = await leg.disk.read(sample, from + Math.min(at, bytes - sample.length)).then(
       () => sample.some((byte) => byte !== 0),
       () => true,
     );

@@ -9,6 +9,8 @@ export class BadSectors {
   readonly #site: MediaSite;
   /** Also those that were replaced: a cluster may get one of them back. */
   readonly #spoilt = new Set<Disk>();
+  /** At the last such fault. The daemon may have dropped that disk as dead. */
+  #wasAllBad = false;
 
   constructor(site: MediaSite) {
     this.#site = site;
@@ -27,6 +29,7 @@ export class BadSectors {
     for (let i = random.below(3); i >= 0; i--)
       disk.bad.add(random.below(parameters.firstRegionCount ?? parameters.regionCount));
     this.#spoilt.add(disk);
+    this.#wasAllBad = disk.bad.size === parameters.regionCount;
     for (const region of disk.bad) ledger.badRegions.add(region);
     this.#site.onMediaFault?.(disk);
     story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
@@ -40,13 +43,7 @@ export class BadSectors {
    */
   get mustBeRepaired(): boolean {
     const { ledger, hosts, disks, parameters } = this.#site;
-    if (
-      disks.some(
-        ({ bad }) =>
-          bad.size === parameters.regionCount || (parameters.clustered && bad.has(0) && bad.has(1)),
-      )
-    )
-      return false;
+    if (this.#wasAllBad || (parameters.clustered && disks.some(({ bad }) => bad.has(0) && bad.has(1)))) return false;
     return (
       this.left !== null && ledger.faultCount === 1 && hosts.every(({ mapper }) => mapper.reads !== null)
     );

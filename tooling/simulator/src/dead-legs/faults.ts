@@ -1,7 +1,8 @@
 import type { Disk } from './disk.js';
+import type { Harm } from './harm.js';
 import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
-import type { LegFault } from './parameters.js';
+import { keepsAllLegs, type LegFault } from './parameters.js';
 import type { Site } from './site.js';
 
 /** The world as its faults see it. */
@@ -9,6 +10,7 @@ export interface FaultSite extends Site {
   nowMs: number;
   readonly hosts: readonly Host[];
   readonly operator: LegOperator;
+  readonly harm: Harm;
   /** Puts the next boot in the place of a machine that has crashed. */
   boot(host: Host): void;
 }
@@ -42,7 +44,7 @@ const WAIT_MS = 300_000;
 
 /**
  * What may go wrong, at any moment between two steps. The path to any disk may fail. A disk loses its cache
- * or dies only while another one has all data and is known to: no mirror survives more.
+ * or dies only while another one has all data: no mirror survives more.
  */
 export class LegFaults {
   readonly #site: FaultSite;
@@ -119,6 +121,8 @@ export class LegFaults {
       case 'replace':
         if (!host.mapper.isOpen || !this.isDispensable(broken ?? disk)) return;
         site.ledger.faultCount++;
+        site.harm.hit(broken ?? disk);
+        site.harm.noteRebuild();
         if (parameters.clustered) return operator.replaceShared(host, broken ?? disk, hosts);
         return operator.replace(host, [broken ?? disk], parameters.startsByHand && parameters.haveIdentities);
       case 'powerCut':
@@ -167,6 +171,7 @@ export class LegFaults {
     const { story, coverage, ledger, hosts } = this.#site;
     story?.(`*** ${disk.name} works again`);
     if (!ledger.hasAllData(disk)) coverage.saw('leg came back stale');
+    this.#site.harm.noteRebuild();
     disk.state = 'plugged';
     disk.cutFor.clear();
     for (const { mapper } of hosts) mapper.plug(disk);
@@ -208,6 +213,7 @@ export class LegFaults {
     );
     for (const { nodeId } of hosts) disk.cutFor.add(nodeId);
     this.#site.ledger.failedSinceWhole.add(disk);
+    this.#site.harm.hit(disk);
   }
 
   #lose(disk: Disk, forGood: boolean): void {
@@ -217,6 +223,7 @@ export class LegFaults {
     if (forGood && disks.every((other) => other === disk || this.#isBeingDropped(other))) return;
     this.#count(`${disk.name} ${forGood ? 'dies' : 'is unplugged'}`);
     coverage.saw(forGood ? 'leg died for good' : 'leg unplugged');
+    this.#site.harm.hit(disk);
     disk.state = forGood ? 'dead' : 'unplugged';
     disk.losePower(random);
     if (!forGood) for (const { mapper } of hosts) mapper.unplug(disk);
@@ -234,8 +241,19 @@ export class LegFaults {
     return this.isDispensable(null);
   }
 
-  /** Another disk works, has all data, is in every table, and the mirror knows that or has to. */
+  /**
+   * A leg that nothing has happened to is left, whatever the product believes. Or the mirror claims a source, and is
+   * held to that.
+   */
   isDispensable(disk: Disk | null): boolean {
+    const { harm, ledger, parameters } = this.#site;
+    const sound = disk === null ? harm.sound : harm.soundWithout(disk);
+    const isPromised = keepsAllLegs(parameters) || ledger.faultCount === 0;
+    return (isPromised && sound.length > 0) || this.#claimsSourceWithout(disk);
+  }
+
+  /** Another disk works, has all data, is in every table, and the record calls it complete. */
+  #claimsSourceWithout(disk: Disk | null): boolean {
     const { disks, ledger, hosts, operator } = this.#site;
     if (ledger.isEveryLegComplete) return true;
     const record = hosts[0]?.record;
@@ -278,6 +296,7 @@ export class LegFaults {
       if (random.chance(0.5)) this.repair(disk);
       else if (disk.state === 'plugged' && random.chance(0.3)) {
         this.#count(`${disk.name} is missing at the boot`);
+        site.harm.hit(disk);
         disk.state = 'unplugged';
       }
     }

@@ -4,7 +4,7 @@ import { type Bio, FLUSH } from '../kernel/bio.js';
 import { BLOCKS, EMPTY } from '../legs.js';
 import type { LogDisk } from '../log-disk.js';
 import type { Disk, DiskPath } from './disk.js';
-import { LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
+import { keepsAllLegs, LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
 
 /** What the mirror has promised to its users, and the checks of that. Each throws a `SimulationFailure`. */
 export class Ledger {
@@ -104,10 +104,8 @@ export class Ledger {
 
   /** The mirror must know that every leg has all data, and go on with any of them. */
   get isEveryLegComplete(): boolean {
-    const { kind, clustered, handlesErrors, logFaultRate, hasStackedLegs, haveIdentities } = this.#parameters;
-    const isPromised =
-      kind === 'disk' && !clustered && handlesErrors && logFaultRate === 0 && !hasStackedLegs;
-    return isPromised && haveIdentities && this.#isUnharmed && this.faultCount === this.harmlessCount;
+    const isPromised = keepsAllLegs(this.#parameters) && !this.#parameters.clustered;
+    return isPromised && this.#isUnharmed && this.faultCount === this.harmlessCount;
   }
 
   /** There is a reason to copy everything. */

@@ -249,7 +249,7 @@ export class LegOperator {
       !known.some(({ name }) => name === disk.name) &&
       !mapper.table?.paths.some((path) => path.disk === disk);
     const isGone = ({ name }: { name: string }): boolean => !disks.some((disk) => disk.name === name);
-    if (kernel.hasInactive && kernel.live?.letters[0] !== 'A')
+    if (kernel.hasInactive && (kernel.live?.letters[0] !== 'A' || dead.length > 0))
       return this.#command(host, async () => void (await mapper.dmsetup(['clear', mapper.name])));
     if (kernel.live?.letters[0] !== 'A' && random.chance(0.5)) return this.reload(host);
     if (dead.length > 0 || disks.some(isUnknown) || recorded.some(isGone) || recorded.length > disks.length)

@@ -76,6 +76,14 @@ export interface LegParameters {
   readonly shares: { readonly reads: number; readonly fsyncs: number };
 }
 
+/** The daemon copies, and a log device names each leg. Otherwise only the first leg is complete during a resync. */
+export const keepsAllLegs = (world: LegParameters): boolean =>
+  world.kind === 'disk' &&
+  world.handlesErrors &&
+  world.haveIdentities &&
+  !world.hasStackedLegs &&
+  world.logFaultRate === 0;
+
 type ReadParameters = Pick<
   LegParameters,
   | 'directNodeIds'

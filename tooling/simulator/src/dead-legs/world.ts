@@ -15,6 +15,7 @@ import { DeadLog } from './dead-log.js';
 import type { Disk } from './disk.js';
 import { type FaultSite, LegFaults } from './faults.js';
 import { SharedGrowth } from './growth.js';
+import { Harm } from './harm.js';
 import { Host } from './host.js';
 import { Ledger } from './ledger.js';
 import { LinkFaults } from './link-faults.js';
@@ -25,10 +26,14 @@ import { describeLegWorld, type LegParameters, legParametersOf } from './paramet
 
 /** Steps for each node within which a goal must be reached after the faults (I3). */
 const GOAL_STEPS_MAX = 7900;
+/** A lost request takes 15 s, in which a daemon may poll a lock. Such runs get the steps of so many more nodes. */
+const LOST_REQUEST_GOALS = 3;
 /** So often, in steps, the operator looks at a mirror that is not whole after the faults. */
 const OPERATOR_STEPS = 200;
 /** After a day a daemon takes back a leg that failed too often. */
 const DAY_MS = 86_400_000;
+/** A daemon that has just started may reload the read path for so long. */
+const READ_PATH_MS = 2000;
 const SLEEP_MS_MAX = 1000;
 /** With direct writes, programs leave little time between two steps. Now and then they rest for a while. */
 const REST_MS = 4000;
@@ -49,6 +54,7 @@ export class LegWorld implements FaultSite {
   readonly network: SimulatedNetwork | null;
   readonly logDisk: LogDisk;
   readonly ledger: Ledger;
+  readonly harm: Harm;
   readonly disks: Disk[];
   readonly hosts: Host[] = [];
   readonly operator: LegOperator = new LegOperator(this);
@@ -92,6 +98,8 @@ export class LegWorld implements FaultSite {
     this.#growth = this.parameters.firstRegionCount === undefined ? null : new SharedGrowth(this);
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
+    this.harm = new Harm(clustered);
+    this.harm.sawWhole(this.disks.slice(0, 1));
   }
 
   get description(): string {
@@ -114,6 +122,10 @@ export class LegWorld implements FaultSite {
         ? null
         : new Error('it is not fenced yet'),
     );
+
+  onMediaFault(disk: Disk): void {
+    this.harm.hit(disk);
+  }
 
   onLinkChange(): void {
     this.#isRingForming = this.network !== null;
@@ -196,9 +208,9 @@ export class LegWorld implements FaultSite {
         Math.min(this.nowMs + sleepMsMax, ...hosts.map(({ nextMs }) => nextMs)),
       );
     this.operator.noteNewLegs(hosts);
-    const table = hosts[0]?.mapper.table;
-    if (table != null)
-      table.hasSeenFault ||= this.disks.some(({ worksForAll, bad }) => !worksForAll || bad.size > 0);
+    const hasFault = this.disks.some(({ worksForAll, bad }) => !worksForAll || bad.size > 0);
+    for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault ||= hasFault;
+    if (hosts.length === 1) this.harm.first = hosts[0]?.mapper.table?.paths[0]?.disk ?? this.harm.first;
     this.#deadLog?.check();
     this.#lostCaches?.check();
     this.#growth?.check();
@@ -213,7 +225,15 @@ export class LegWorld implements FaultSite {
       this.ledger.faultCount > 0 &&
       (this.#unfinished() ?? this.#slowReads()) === null
     )
-      this.ledger.sawWhole(this.disks, table?.hasSeenFault === true);
+      this.#sawWhole();
+  }
+
+  /** The daemon may drop a leg that has failed under a live table, even after its repair. */
+  #sawWhole(): void {
+    const { hosts, disks, ledger, harm } = this;
+    const haveSeenFault = hosts.map(({ mapper }) => mapper.table?.hasSeenFault === true);
+    ledger.sawWhole(disks, haveSeenFault[0] === true);
+    if (!haveSeenFault.includes(true)) harm.sawWhole([...disks]);
   }
 
   /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */
@@ -255,6 +275,9 @@ export class LegWorld implements FaultSite {
     if (this.logDisk.cutFor.size > 0 && ledger.faultCount === 1) await this.#reach(waiting, false);
     this.#deadLog?.repair();
     if (this.#badSectors?.mustBeRepaired === true) {
+      // A table that is being replaced takes its failed reads along.
+      const settledAtMs = this.nowMs + (this.#links === null ? 0 : READ_PATH_MS);
+      await this.#reach(() => (this.nowMs < settledAtMs ? 'time stands still' : null), false);
       for (const host of hosts) this.#readAll(host);
       await this.#reach(() => this.#badSectors?.left ?? null, false);
     }
@@ -285,7 +308,8 @@ export class LegWorld implements FaultSite {
   async #reach(left: () => string | null, withOperator: boolean): Promise<void> {
     const { length } = this.hosts;
     for (let round = 1; left() !== null; round++) {
-      if (round > GOAL_STEPS_MAX * length) throw new SimulationFailure('I3', left() as string);
+      if (round > GOAL_STEPS_MAX * (this.#links === null ? length : length + LOST_REQUEST_GOALS))
+        throw new SimulationFailure('I3', left() as string);
       this.random.begin(++this.stepNumber);
       if (withOperator && round % (OPERATOR_STEPS * length) === 0)
         await this.#help(this.random.pick(this.hosts));

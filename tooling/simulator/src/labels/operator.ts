@@ -3,11 +3,11 @@ import { absentOf } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import { CommandFailure } from '@dmlog/mirrors';
 import { DmsetupError } from '../dead-legs/dmsetup.js';
+import type { Harm } from '../dead-legs/harm.js';
 import { SimulationFailure } from '../failure.js';
 import { EMPTY } from '../legs.js';
 import { LabelledDisk, OLD_DATA } from './disk.js';
 import { Dmlogctl } from './dmlogctl.js';
-import type { Harm } from './harm.js';
 import type { LabelHost } from './host.js';
 import type { LabelSite } from './site.js';
 

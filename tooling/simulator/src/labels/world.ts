@@ -2,6 +2,7 @@ import type { SimulatedNetwork } from '@dmlog/cluster';
 import { Coverage } from '../coverage.js';
 import { BadSectors } from '../dead-legs/bad-sectors.js';
 import type { Disk } from '../dead-legs/disk.js';
+import { Harm } from '../dead-legs/harm.js';
 import { LinkFaults } from '../dead-legs/link-faults.js';
 import { LostCaches } from '../dead-legs/lost-caches.js';
 import { networkOf } from '../dead-legs/network.js';
@@ -18,7 +19,6 @@ import type { RunOptions, RunResult } from '../world.js';
 import { LabelledDisk } from './disk.js';
 import { Exposure } from './exposure.js';
 import { type FaultSite, LabelFaults } from './faults.js';
-import { Harm } from './harm.js';
 import { LabelHost } from './host.js';
 import { LabelLedger } from './ledger.js';
 import { LabelOperator } from './operator.js';
@@ -391,7 +391,11 @@ export class LabelWorld implements FaultSite {
 
   /** An idle kernel hears only with its next I/O that another node has ended the resync. */
   #wakeKernels(): void {
-    const free = this.parameters.hotRegions.filter((region) => !this.ledger.busy.has(region));
+    const free = this.parameters.hotRegions.filter(
+      (region) =>
+        !this.ledger.busy.has(region) &&
+        this.hosts.every(({ mapper }) => mapper.table === null || region < mapper.regionCount),
+    );
     for (const host of this.hosts.length > 1 ? this.hosts : []) {
       const region = host.mapper.isOpen && host.kernel.live?.inSync === false ? free.pop() : undefined;
       if (region !== undefined) host.submit(region, true);

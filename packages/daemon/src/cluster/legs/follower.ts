@@ -55,6 +55,10 @@ const nameOf = ({ device }: SeenTable): string => mirrorNameOf(device.name);
 const pulledOf = ({ legs }: SeenTable): string[] =>
   legs.flatMap(({ identity, isPulled }) => (isPulled === true ? (identity ?? []) : []));
 
+/** An operator may have taken a leg out by hand, which the record still calls complete. */
+const mayBeReduced = ({ device, legs, repeatsLeg }: SeenTable, { used }: MirrorLegs): boolean =>
+  device.state !== 'busy' && !repeatsLeg && legs.length < used.length;
+
 /** Makes this node's table match the writer's directive. */
 export class LegFollower {
   readonly state: FollowerState;
@@ -366,7 +370,11 @@ export class LegFollower {
   async #check(table: SeenTable, legs: MirrorLegs): Promise<void> {
     const fit = fitOf(table, legs);
     // As for a labelled table, once it is known that clusterd may replace this one.
-    const isToReplace = this.#hasLostState && table.whyUnsupported === null && fit !== 'unrelated';
+    const isToReplace =
+      this.#hasLostState &&
+      table.whyUnsupported === null &&
+      fit !== 'unrelated' &&
+      !mayBeReduced(table, legs);
     this.state.isSuspending ||= isToReplace;
     const isOthers = fit === 'unrelated' || (fit === 'other' && !isToReplace);
     this.#isSeen = true;

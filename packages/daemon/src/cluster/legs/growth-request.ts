@@ -13,6 +13,11 @@ export async function requestGrowth(coordinator: LegCoordinator, sectors: number
     return 'another change is under way';
   if (sectors === growth.sectors) return null;
   if (sectors < growth.sectors) return `it has ${growth.sectors} sectors, and data would be cut off`;
+  const { directive } = coordinator;
+  if (directive === null) return 'this node has no quorum, or has not caught up';
+  // An older writer would grant the growth of a labelled mirror, and could not record it.
+  const obstacle = directive.legs && whyNotGrow(sectors, directive.legs, coordinator);
+  if (obstacle != null && coordinator.devices.labelled !== undefined) return obstacle;
   try {
     growth.request(sectors);
     const outcome = await pollFor(() => outcomeOf(coordinator, sectors), LEG_CHANGE_MS_MAX, {

@@ -351,7 +351,8 @@ export class LegCoordinator {
     follower.afterStep();
     const directive = this.#receiveNotes();
     const heldReconnect = controls.holdsReconnect;
-    controls.holdsReconnect = follower.holdsReconnect(directive);
+    // Without the log device there may never be a directive.
+    controls.holdsReconnect = follower.holdsReconnect(directive) && !(directive === null && this.#log.fails);
     if (directive?.legs != null) this.growth.receive(directive, directive.legs, this.reports);
     if (this.growth.isSuperseded || this.growth.length.isInDoubt) {
       controls.joinsSuspended = false;

@@ -103,12 +103,14 @@ function hasDirtyRegion(image: Uint8Array, { regionCount }: LogParameters): bool
  * Labelled tables are checked before they are loaded.
  */
 async function judgeReconnect(
-  { replica, coordinator }: Founder,
+  founder: Founder,
   image: Uint8Array | null,
   check: () => Promise<ImageSubject | null>,
 ): Promise<ImageSubject | null> {
+  const { replica, coordinator } = founder;
   const { parameters } = replica;
-  if (coordinator !== null || parameters.labelled === true) await waitForOthers(replica);
+  const hasFailover = async () => coordinator !== null && !isLvmUuid((await founder.mapperDevice())?.uuid);
+  if (parameters.labelled === true || (await hasFailover())) await waitForOthers(replica);
   if (image !== null && !(await isProven(coordinator)))
     return { legs: [], doubt: { reason: `${UNPROVEN}: bring that leg back`, copies: false } };
   if (image === null || parameters.labelled === true || recordFault(image) !== null) return null;

@@ -1,4 +1,4 @@
-import type { Disk } from '../dead-legs/disk.js';
+import type { Disk } from './disk.js';
 
 /** What has really happened to the disks since the mirror was last seen whole. */
 export class Harm {
