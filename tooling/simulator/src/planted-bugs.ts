@@ -1,3 +1,4 @@
+import { ALL_FAULT_BUGS } from './dead-legs/all-fault-bugs.js';
 import { LEG_BUGS } from './dead-legs/bugs.js';
 import { CACHE_BUGS } from './dead-legs/cache-bugs.js';
 import { GROWTH_BUGS } from './dead-legs/growth-bugs.js';
@@ -364,6 +365,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...FENCE_BUGS,
   ...LOG_BUGS,
   ...GROWTH_BUGS,
+  ...ALL_FAULT_BUGS,
   ...READ_BUGS,
   ...HOT_BUGS,
   ...LABEL_BUGS,

@@ -16,7 +16,7 @@ describe('planting a bug', () => {
   });
 
   it.each(PLANTED_BUGS.map((one) => [one.name, one] as const))('fits its source: %s', (_, one) => {
-    expect(mutatedFile(ROOT, one)).not.toBe('');
+    for (const change of [one, one.given ?? []].flat()) expect(mutatedFile(ROOT, change)).not.toBe('');
   });
 });
 

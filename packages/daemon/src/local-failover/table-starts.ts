@@ -46,9 +46,15 @@ export class TableStarts {
     { isRead, isReload, followsFailure }: TableStart,
   ): Promise<ImageDoubt | null> {
     const { doubt, devices = [] } = subject;
+    const goesByRecord =
+      doubt === null && isRead && !subject.renewal && disk.parameters.syncMode === 'default';
     if (disk.hasLostState) {
       // This table may have begun long ago, and is replaced instead of removed.
       if (doubt?.rightFirst !== undefined) this.#demote(mirror, doubt);
+      // A record that tracks the legs keeps the others complete, whichever is first.
+      const copiesFromFirst =
+        mirror.labelled === undefined && readImageRecord(disk.image)?.tracksLegs !== true;
+      if (copiesFromFirst && goesByRecord) return this.#judgeFirst(mirror, disk, subject);
     } else if (doubt?.rightFirst !== undefined) await this.refuse(mirror, doubt);
     else if (
       isRead &&
@@ -57,12 +63,8 @@ export class TableStarts {
       survivorsOfDrop(devices, readImageRecord(disk.image), mirror.labelled)
     )
       mirror.facts.recordHeld(false);
-    else if (doubt === null && isRead && !subject.renewal && disk.parameters.syncMode === 'default') {
-      // A refused log stores no mark, so the kernel must hold its writes.
-      const dead = subject.hidesFailures === true ? null : await doubtDeadFirst(disk.legs, subject);
-      if (dead !== null) this.#demote(mirror, dead);
-      return dead;
-    } else if (
+    else if (goesByRecord) return this.#judgeFirst(mirror, disk, subject);
+    else if (
       followsFailure === true &&
       disk.parameters.syncMode === 'sync' &&
       mirror.labelled === undefined
@@ -72,6 +74,13 @@ export class TableStarts {
       return failed ?? doubt;
     }
     return doubt;
+  }
+
+  async #judgeFirst(mirror: WatchedMirror, disk: DiskLog, subject: ImageSubject): Promise<ImageDoubt | null> {
+    // A refused log stores no mark, so the kernel must hold its writes.
+    const dead = subject.hidesFailures === true ? null : await doubtDeadFirst(disk.legs, subject);
+    if (dead !== null) this.#demote(mirror, dead);
+    return dead;
   }
 
   /**

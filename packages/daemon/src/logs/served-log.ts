@@ -316,6 +316,11 @@ export class ServedLog implements Served, IoTable {
     );
   }
 
+  /** This table may have met a failure that only the lost state knew (rule: no resync after a failure). */
+  get #awaitsReload(): boolean {
+    return this.#reconnect !== null && this.#failover !== null && this.wantsReload;
+  }
+
   get recordedLegs(): RecordedLegs | null {
     return this.#mirrorLegs.recorded;
   }
@@ -361,6 +366,7 @@ export class ServedLog implements Served, IoTable {
     else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port))
       return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && this.#lastCopy?.defers(view, port, effects)) return;
+    else if (view.type === RequestType.GET_RESYNC_WORK && this.#awaitsReload) return effects.pair(0, 0);
     this.log.request(view, port, effects);
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
       this.#unanswered.add(view.seq, port);

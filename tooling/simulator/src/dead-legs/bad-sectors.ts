@@ -43,7 +43,8 @@ export class BadSectors {
    */
   get mustBeRepaired(): boolean {
     const { ledger, hosts, disks, parameters } = this.#site;
-    if (this.#wasAllBad || (parameters.clustered && disks.some(({ bad }) => bad.has(0) && bad.has(1)))) return false;
+    if (this.#wasAllBad || (parameters.clustered && disks.some(({ bad }) => bad.has(0) && bad.has(1))))
+      return false;
     return (
       this.left !== null && ledger.faultCount === 1 && hosts.every(({ mapper }) => mapper.reads !== null)
     );

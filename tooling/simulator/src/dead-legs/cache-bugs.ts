@@ -86,4 +86,12 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 7_411_186,
   },
   { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
+  {
+    name: 'the kernel forgets that all legs have failed an fsync',
+    seed: 1_961_535,
+    on: 'dead legs',
+    file: 'packages/daemon/src/local-failover/leg-status-watch.ts',
+    find: 'this.#init.mirror.acknowledgesFailed === false',
+    replace: 'false',
+  },
 ];

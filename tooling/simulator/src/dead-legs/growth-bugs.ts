@@ -24,4 +24,12 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     find: 'isUnanimous || sectors !== tableSectors ? tableSectors : null',
     replace: 'null',
   },
+  {
+    name: 'growth: leave the labels short',
+    seed: 7_420_002,
+    on: 'labels',
+    file: 'packages/legs/src/labels/log-copies.ts',
+    find: '{ lengthSectors: layout.lengthSectors }',
+    replace: '{}',
+  },
 ];

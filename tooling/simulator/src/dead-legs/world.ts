@@ -125,6 +125,8 @@ export class LegWorld implements FaultSite {
 
   onMediaFault(disk: Disk): void {
     this.harm.hit(disk);
+    // The daemon takes that leg back without a repair.
+    if (disk === this.ledger.lostCache) this.harm.noteRebuild();
   }
 
   onLinkChange(): void {

@@ -137,7 +137,7 @@ export const LATE_JOIN = change(
 
 export const CLEARS_WITHOUT_COPY = change(
   'daemon/src/cluster/replicas/replica-host.ts',
-  'so no region may become clean.\n        this.losesWrites();',
+  'so no region may become clean.\n      this.losesWrites();',
   '',
 );
 
@@ -161,8 +161,12 @@ export const KERNEL_AFTER_RECONNECT = change(
 
 /** A clusterd without state waits for a request, and takes the table as it is. */
 export const UNNOTICED_RECONNECT = [
-  change('daemon/src/logs/lost-logs.ts', '!isKnown(uuid)', 'false'),
-  change('daemon/src/cluster/legs/follower.ts', 'return isReturning &&', 'return false &&'),
+  change('daemon/src/logs/lost-logs.ts', 'mayHaveLostLogs(known);', 'false'),
+  change(
+    'daemon/src/cluster/legs/follower.ts',
+    'return this.#init.host.replica.isReturning &&',
+    'return false &&',
+  ),
   change('daemon/src/cluster/legs/write-limits.ts', '&& parameters.labelled !== true', ''),
 ];
 

@@ -1,0 +1,40 @@
+import type { Mutation } from '../mutate.js';
+
+const LOCAL = 'all faults and dead legs';
+const SHARED = 'all faults and shared dead legs';
+
+/** Bugs that only the runs with all faults find. */
+export const ALL_FAULT_BUGS: readonly Mutation[] = [
+  {
+    name: 'all faults: a bare mirror without its state writes one leg unrecorded',
+    seed: 9_000_005,
+    on: LOCAL,
+    file: 'packages/daemon/src/local-failover/served-legs.ts',
+    find: 'this.#init.hasDisks === true',
+    replace: 'this.#disk?.hasLostState !== true',
+  },
+  {
+    name: 'all faults: the drop of one of three bare legs leaves only the first complete',
+    seed: 9_002_002,
+    on: LOCAL,
+    file: 'packages/daemon/src/local-failover/survivor-check.ts',
+    find: ' || outlivesFailure',
+    replace: '',
+  },
+  {
+    name: 'all faults: the kernel copies for a table whose failure was lost with the state',
+    seed: 9_005_127,
+    on: LOCAL,
+    file: 'packages/daemon/src/logs/served-log.ts',
+    find: '&& this.#awaitsReload',
+    replace: '&& false',
+  },
+  {
+    name: 'all faults: a halted node without its state never resumes',
+    seed: 10_000_078,
+    on: SHARED,
+    file: 'packages/daemon/src/cluster/legs/follower.ts',
+    find: 'this.state.isSuspending ||= isToReplace;',
+    replace: '',
+  },
+];
