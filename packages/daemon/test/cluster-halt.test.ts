@@ -15,7 +15,7 @@ async function halt(names: string, failed: string[], then?: 'retest' | 'restart'
   const legs: MirrorLegs = { used: [...names].map(sharedLeg), missing: [] };
   const logger = pino({ level: 'silent' });
   const replica = { mirror: 'live', controls: {}, parameters: {} };
-  const host = { uuid: 'm', replica } as unknown as LegHost;
+  const host = { uuid: 'm', replica, foundSuspended: () => {} } as unknown as LegHost;
   const search = {
     find: async ({ name }: { name: string }) => name,
     flush: async ([leg]: { name: string }[]) =>

@@ -62,6 +62,8 @@ const STORY_SEEDS = [
   9_002_927, 9_004_480, 9_003_223,
   // The state is lost after all legs have failed.
   9_005_127, 9_006_333,
+  // A mirror is removed during a hand-over, started again, and its daemon restarts.
+  11_002_857,
   // A table that was replaced reconnects beside the live one.
   9_002_426,
   // The power is cut after a read through the mirror has met a bad sector.

@@ -120,6 +120,8 @@ export class LogConstructor implements Constructor {
       logs.remove(name);
     }
     const opened = await factory.open(name, parameters, reconnected);
+    if (!reconnected && opened?.held === false)
+      this.#init.restorer.discardUnservedOn(opened.store.deviceNumber);
     const parts = factory.partsOf(name, parameters, opened, reconnected);
     const served = factory.kindOf(parameters).make({ ...parts, file: this.#keep(parts, text) });
     logs.add(name, served)?.close();

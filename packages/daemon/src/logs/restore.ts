@@ -33,8 +33,8 @@ export class LogRestorer {
   readonly #queued = new Map<string, RuntimeFile>();
   /** The logs that are being restored, by name. */
   readonly #underWay = new Map<string, Promise<void>>();
-  /** Uuids, by log name, of the previous daemon's logs that are not served, or not yet. */
-  readonly #unserved = new Map<string, string>();
+  /** The files, by log name, of the previous daemon's logs that are not served, or not yet. */
+  readonly #unserved = new Map<string, RuntimeFile>();
 
   constructor(init: LogRestorerInit) {
     this.#init = init;
@@ -62,11 +62,11 @@ export class LogRestorer {
   async restoreAll(): Promise<void> {
     const files = this.#found();
     for (const file of files) {
-      this.#unserved.set(keyOf(file.identity), file.identity.uuid);
+      this.#unserved.set(keyOf(file.identity), file);
       this.#queued.set(keyOf(file.identity), file);
     }
     await forEachLimited(files, ({ identity }) => this.settled(identity));
-    this.#init.cluster?.logs.restored(new Set(this.#unserved.values()));
+    this.#init.cluster?.logs.restored(new Set(this.unserved));
     this.#preparation.close();
   }
 
@@ -110,7 +110,19 @@ export class LogRestorer {
    * the daemon started a moment ago.
    */
   get unserved(): string[] {
-    return [...this.#unserved.values()];
+    return [...this.#unserved.values()].map(({ identity }) => identity.uuid);
+  }
+
+  /**
+   * No mirror holds this log device, so the unserved logs on it are gone. Once a new mirror holds it, the next daemon
+   * would restore them beside that mirror's log.
+   */
+  discardUnservedOn(device: string): void {
+    for (const [key, file] of this.#unserved) {
+      if (file.identity.device !== device || this.#queued.has(key) || this.#underWay.has(key)) continue;
+      this.#unserved.delete(key);
+      file.discard();
+    }
   }
 
   #isClustered({ identity }: RuntimeFile): boolean {
