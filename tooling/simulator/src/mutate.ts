@@ -165,3 +165,21 @@ export const UNCHECKED_ENDS: readonly Mutation[] = [
   UNCHECKED_SHARED_END,
   EARLY_FULL_COUNT,
 ];
+
+/** As `given`: a disk is lost only while the record names another source. More faults change the course of a run. */
+export const FEWER_FAULTS = change(
+  'tooling/simulator/src/dead-legs/faults.ts',
+  '(isPromised && sound.length > 0) ||',
+  '',
+);
+
+/** As `given`: after lost writes a bare mirror keeps only its first leg complete. */
+export const UNRECORDED_SURVIVORS: readonly Mutation[] = [
+  change(
+    'daemon/src/local-failover/failed-legs.ts',
+    '&& mirror.isManaged',
+    '&& mirror.labelled !== undefined',
+  ),
+  change('daemon/src/local-failover/survivor-check.ts', ' || outlivesFailure', ''),
+  change('daemon/src/local-failover/table-starts.ts', 'mirror.labelled !== undefined &&', ''),
+];

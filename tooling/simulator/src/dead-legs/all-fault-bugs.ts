@@ -7,7 +7,7 @@ const SHARED = 'all faults and shared dead legs';
 export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
     name: 'all faults: a bare mirror without its state writes one leg unrecorded',
-    seed: 9_000_005,
+    seed: 9_000_006,
     on: LOCAL,
     file: 'packages/daemon/src/local-failover/served-legs.ts',
     find: 'this.#init.hasDisks === true',
@@ -31,7 +31,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
   },
   {
     name: 'all faults: a halted node without its state never resumes',
-    seed: 10_000_078,
+    seed: 10_000_091,
     on: SHARED,
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     find: 'this.state.isSuspending ||= isToReplace;',

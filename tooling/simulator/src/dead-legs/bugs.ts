@@ -2,6 +2,7 @@ import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   CHECK_WITHIN_FLUSH,
   change,
+  FEWER_FAULTS,
   type Mutation,
   ONE_PAGE_TEST,
   UNCHECKED_CORE_END,
@@ -11,6 +12,7 @@ import {
   UNKEPT_REFUSAL,
   UNREAD_LETTERS,
   UNRECORDED_IN_DROP,
+  UNRECORDED_SURVIVORS,
   UNSHARED_PULLS,
   WITHOUT_WAIT,
 } from '../mutate.js';
@@ -88,7 +90,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'copier: let the kernel write one leg while a second source is recorded as complete',
-    seed: 1_000_259,
+    seed: 1_000_337,
     file: 'packages/daemon/src/resync/local-resync.ts',
     on: 'dead legs',
     needs: ({ legCount }) => legCount === 3,
@@ -104,7 +106,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: 'await init.stopDirectReads(init.uuid);',
     replace: '',
-    given: [ONE_PAGE_TEST, ...UNCHECKED_ENDS],
+    given: [...UNRECORDED_SURVIVORS, ONE_PAGE_TEST, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: end a suspend while a copy is under way',
@@ -175,7 +177,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'legs: stay out of the group after a restart during a halt',
-    seed: 3_000_023,
+    seed: 3_000_051,
     given: [...KERNEL_COPIES, UNHELD_IMAGE],
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
@@ -194,7 +196,14 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
-    given: [...KERNEL_COPIES, ...CHECK_WITHIN_FLUSH, UNCHECKED_JOINS, UNSHARED_PULLS, ...UNCHECKED_ENDS],
+    given: [
+      FEWER_FAULTS,
+      ...KERNEL_COPIES,
+      ...CHECK_WITHIN_FLUSH,
+      UNCHECKED_JOINS,
+      UNSHARED_PULLS,
+      ...UNCHECKED_ENDS,
+    ],
     file: 'packages/daemon/src/cluster/legs/own-table.ts',
     on: 'shared dead legs',
     find: 'added.length > 0 ?',
@@ -236,6 +245,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: 'legs: an upgrade forgets a refused table',
     seed: 3_977_717,
     given: [
+      FEWER_FAULTS,
       ONE_PAGE_TEST,
       change(
         'daemon/src/cluster/resync/shared-copier.ts',

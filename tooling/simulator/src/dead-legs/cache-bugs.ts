@@ -6,6 +6,7 @@ import {
   UNCHECKED_BARE_END,
   UNCHECKED_CORE_END,
   UNCHECKED_SHARED_END,
+  UNRECORDED_SURVIVORS,
 } from '../mutate.js';
 
 const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
@@ -19,14 +20,14 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...change('daemon/src/local-failover/probe-legs.ts', 'if (recorded?.inTable !== 1)', 'if (false)'),
     ...DEGRADED,
     name: "caches: ignore a leg that fails the failover's own flush",
-    seed: 1_401_001,
+    seed: 1_401_012,
   },
   {
     ...UNCHECKED_BARE_END,
     ...DEGRADED,
     name: 'caches: end a bare table without a check',
     seed: 1_401_123,
-    given: ONE_PAGE_TEST,
+    given: [...UNRECORDED_SURVIVORS, ONE_PAGE_TEST],
   },
   {
     ...UNCHECKED_CORE_END,
@@ -71,6 +72,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...DEGRADED,
     name: 'caches: take a failed fsync after a restart for the end of the resync',
     seed: 1_404_325,
+    given: UNRECORDED_SURVIVORS,
   },
   {
     ...change('daemon/src/local-failover/served-legs.ts', '() => this.failures.flushesEnded', '() => null'),

@@ -1,4 +1,5 @@
 import type { Mutation } from '../mutate.js';
+import { FEWER_FAULTS } from '../mutate.js';
 
 const GROWING: Pick<Mutation, 'on' | 'needs'> = {
   on: 'shared dead legs',
@@ -10,7 +11,7 @@ export const GROWTH_BUGS: readonly Mutation[] = [
   {
     ...GROWING,
     name: 'growth: a halted node that was away keeps its length',
-    seed: 3_420_004,
+    seed: 3_420_006,
     file: 'packages/daemon/src/cluster/legs/growth.ts',
     find: 'if (length.isInDoubt) this.#followRecord(sectors);',
     replace: '',
@@ -23,6 +24,7 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     file: 'packages/legs/src/failover/growth.ts',
     find: 'isUnanimous || sectors !== tableSectors ? tableSectors : null',
     replace: 'null',
+    given: FEWER_FAULTS,
   },
   {
     name: 'growth: leave the labels short',

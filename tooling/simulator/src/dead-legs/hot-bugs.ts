@@ -54,7 +54,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   },
   {
     name: 'hot extents: hot during a rebuild',
-    seed: 5_000_110,
+    seed: 5_000_125,
     file: HOT_PATH,
     on: ALONE,
     needs: ({ resyncRateMax, regionCount, faults, load }) =>

@@ -1,5 +1,5 @@
 import { KERNEL_COPIES } from '../kernel-copies.js';
-import { type Mutation, UNCHECKED_ENDS, UNCHECKED_JOINS, WITHOUT_WAIT } from '../mutate.js';
+import { FEWER_FAULTS, type Mutation, UNCHECKED_ENDS, UNCHECKED_JOINS, WITHOUT_WAIT } from '../mutate.js';
 
 const on = 'dead log and shared dead legs';
 
@@ -25,7 +25,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'let a lone node write one leg before the other is fenced',
     seed: 4_660_080,
-    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
+    given: [FEWER_FAULTS, ...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     file: 'packages/cluster/src/node/replica.ts',
     on,
     find: '(holdsOneLeg || holdsMarks)',
