@@ -9,8 +9,8 @@ export class BadSectors {
   readonly #site: MediaSite;
   /** Also those that were replaced: a cluster may get one of them back. */
   readonly #spoilt = new Set<Disk>();
-  /** At the last such fault. The daemon may have dropped that disk as dead. */
-  #wasAllBad = false;
+  /** The disk on which the last such fault has left no readable sector. */
+  #unreadable: Disk | null = null;
 
   constructor(site: MediaSite) {
     this.#site = site;
@@ -29,7 +29,7 @@ export class BadSectors {
     for (let i = random.below(3); i >= 0; i--)
       disk.bad.add(random.below(parameters.firstRegionCount ?? parameters.regionCount));
     this.#spoilt.add(disk);
-    this.#wasAllBad = disk.bad.size === parameters.regionCount;
+    this.#unreadable = disk.bad.size === parameters.regionCount ? disk : null;
     for (const region of disk.bad) ledger.badRegions.add(region);
     this.#site.onMediaFault?.(disk);
     story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
@@ -43,11 +43,22 @@ export class BadSectors {
    */
   get mustBeRepaired(): boolean {
     const { ledger, hosts, disks, parameters } = this.#site;
-    if (this.#wasAllBad || (parameters.clustered && disks.some(({ bad }) => bad.has(0) && bad.has(1))))
+    if (this.#countsAsDead || (parameters.clustered && disks.some(({ bad }) => bad.has(0) && bad.has(1))))
       return false;
     return (
       this.left !== null && ledger.faultCount === 1 && hosts.every(({ mapper }) => mapper.reads !== null)
     );
+  }
+
+  /** That disk still has no readable sector, or singled has dropped it for that. */
+  get #countsAsDead(): boolean {
+    const { hosts, parameters } = this.#site;
+    const disk = this.#unreadable;
+    if (disk === null) return false;
+    const isInUse = hosts.every(
+      ({ mapper, kernel }) => kernel.live?.inSync && mapper.table?.paths.some((path) => path.disk === disk),
+    );
+    return disk.bad.size === parameters.regionCount || !(isInUse || parameters.clustered);
   }
 
   /** Says that some are there, or is null. */

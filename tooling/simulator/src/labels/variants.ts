@@ -167,7 +167,11 @@ export const UNNOTICED_RECONNECT = [
     'return this.#init.host.replica.isReturning &&',
     'return false &&',
   ),
-  change('daemon/src/cluster/legs/write-limits.ts', '&& parameters.labelled !== true', ''),
+  change(
+    'daemon/src/cluster/legs/write-limits.ts',
+    "isUnchecked && mirror === 'live' && parameters.labelled !== true",
+    "follower.state.followed === null && (mirror === 'live' || replica.isReturning)",
+  ),
 ];
 
 export const WITHOUT_RESUMED_DROP: Mutation = {
