@@ -2,10 +2,10 @@ import { isCleanIn } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
 import { firstContent } from '../src/labels/copy-content.js';
-import type { Label } from '../src/labels/label.js';
 import { labelOn, type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
 import { isLayout, layoutFor, sectorsMaxOf } from '../src/labels/layout.js';
 import { LogCopies } from '../src/labels/log-copies.js';
+import { LEGS, twoLegLabel } from './two-leg-label.js';
 
 /** Its third region is partial. */
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 40, regionSectors: 16 };
@@ -13,13 +13,7 @@ const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 40, regionSectors: 16 }
 const REGIONS = 60_003;
 const SECTORS = 16 * REGIONS;
 const DATA_AT = 2 << 20;
-const LEGS = ['a', 'b'].map((digit) => digit.repeat(32));
-const LABEL: Label = {
-  ...{ ...LAYOUT, mirror: '1'.repeat(32), leg: '', name: 'm', isClustered: false, hasOldData: false },
-  ...{ sequence: 0, epoch: 1, settled: 1, tags: ['0'.repeat(16)], owner: null },
-  ...{ legs: LEGS.map((id) => ({ id, state: 'member', epoch: 1 })) },
-  ...{ witness: null, witnessSince: 1, witnessDevice: null },
-};
+const LABEL = twoLegLabel(LAYOUT);
 
 const allocate = (bytes: number): Uint8Array => new Uint8Array(bytes);
 

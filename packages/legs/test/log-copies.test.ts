@@ -7,15 +7,10 @@ import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
 import { IMAGE_AT, legBytesOf, writtenAtOf } from '../src/labels/layout.js';
 import { type CopiesAccess, LogCopies } from '../src/labels/log-copies.js';
+import { LEGS, twoLegLabel } from './two-leg-label.js';
 
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };
-const LEGS = ['a', 'b'].map((digit) => digit.repeat(32));
-const LABEL: Label = {
-  ...{ ...LAYOUT, mirror: '1'.repeat(32), leg: '', name: 'm', isClustered: false, hasOldData: false },
-  ...{ sequence: 0, epoch: 1, settled: 1, tags: ['0'.repeat(16)], owner: null },
-  ...{ legs: LEGS.map((id) => ({ id, state: 'member', epoch: 1 })) },
-  ...{ witness: null, witnessSince: 1, witnessDevice: null },
-};
+const LABEL = twoLegLabel(LAYOUT);
 
 const allocate = (bytes: number): Uint8Array => new Uint8Array(bytes);
 
