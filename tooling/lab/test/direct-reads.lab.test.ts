@@ -99,7 +99,9 @@ describe('a mirror with direct reads', () => {
     expect([mirrorSum, bytes]).toEqual([sum, 8 * 2 ** 20]);
     expect(mirrored).toBeGreaterThan(0);
     expect(mirrored).toBeLessThanOrEqual(2 * bare);
-    expect(await sh(`${put(5000, 'refused')} 2>&1 || true`)).toMatch(/not permitted|Read-only/);
+    // No fsync: dd would send it after the refusal too, and a flush may wait for the daemon.
+    const write = 'dd if=/dev/zero of=/dev/mapper/m bs=4k seek=5000 count=1 oflag=direct status=none';
+    expect(await sh(`${write} 2>&1 || true`)).toMatch(/not permitted|Read-only/);
     await sh('blockdev --setrw /dev/mapper/m');
     await restart();
     await readsFrom(rig, 'a', 'b');
