@@ -3,9 +3,10 @@ import { SERVER_WAIT, Server } from './server.js';
 import { useLab } from './support.js';
 
 /** The life of one declared mirror over two boots. The tests follow each other. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 const FILE = '/etc/dmlog/mirrors.d/m.toml';
 const UNIT = 'dmlog-mirror@m.service';
+const HIDE = 'dmlog-hide.service';
 const DISKS = { a: '8M', b: '8M', c: '8M', d: '8M', log: '1M' };
 type Name = keyof typeof DISKS;
 
@@ -52,8 +53,13 @@ describe('a mirror under systemd and udev', { sequential: true }, () => {
     await expect.poll(() => server.hidden(), SERVER_WAIT).toEqual(await named('b', 'c', 'log'));
   });
 
-  it('follows an edit by hand', async () => {
-    await server.run(`sed -i 's|${server.byId('b')}|${server.byId('d')}|' ${FILE}`);
+  it('follows an edit by hand, also while the service for an earlier edit is about to end', async () => {
+    await server.run(`mkdir /run/systemd/system/dmlog-hide.service.d; : >/run/hold
+      printf '%s\\n' '[Service]' 'ExecStartPost=/bin/sh -c "while [ -e /run/hold ]; do sleep 0.2; done"' \\
+        >/run/systemd/system/dmlog-hide.service.d/hold.conf
+      systemctl daemon-reload; echo '# An earlier edit.' >>${FILE}`);
+    await expect.poll(() => server.systemd.shown('SubState', HIDE), SERVER_WAIT).toBe('start-post');
+    await server.run(`sed -i 's|${server.byId('b')}|${server.byId('d')}|' ${FILE}; rm /run/hold`);
     await expect.poll(() => server.hidden(), SERVER_WAIT).toEqual(await named('b', 'c', 'd', 'log'));
     await server.run('dmlogctl adjust m; dmlogctl wait m');
   });

@@ -72,8 +72,8 @@ describe('the Debian package', () => {
     const units = join(root, 'usr/lib/systemd/system');
     const services = readdirSync(units).filter((name) => name.endsWith('.service'));
     expect(services).toEqual(expect.arrayContaining(['singled.service', 'clusterd.service']));
-    // That one calls systemctl only.
-    for (const service of services.filter((name) => name !== 'dmlog-retry@.service')) {
+    const onlyStartOthers = ['dmlog-retry@.service', 'dmlog-queue-hide.service'];
+    for (const service of services.filter((name) => !onlyStartOthers.includes(name))) {
       const command = /^ExecStart=.*\/usr\/bin\/node (?:@\w+ )?(\S+)/m.exec(
         readFileSync(join(units, service), 'utf8'),
       )?.[1];

@@ -51,7 +51,13 @@ export interface BootFacts extends Hiding {
   readonly initrd: Initrd | null;
 }
 
-const UNITS = ['dmlog-mirror@.service', 'dmlog-retry@.service', 'dmlog-hide.service', 'dmlog-hide.path'];
+const UNITS = [
+  'dmlog-mirror@.service',
+  'dmlog-retry@.service',
+  'dmlog-hide.service',
+  'dmlog-queue-hide.service',
+  'dmlog-hide.path',
+];
 export const GENERATOR = 'system-generators/dmlog-mirrors';
 export const DRACUT_FILE = '/etc/dracut.conf.d/dmlog.conf';
 
