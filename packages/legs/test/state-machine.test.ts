@@ -11,6 +11,7 @@ import {
   inheritFailures,
   newLegState,
   PAUSE_MS,
+  stepCopied,
   stepLegs,
 } from '../src/failover/state-machine.js';
 import { legsOf, textOf } from './lettered-legs.js';
@@ -97,6 +98,21 @@ describe.each([1, 3])('a group of %i', (nodes) => {
     group.write();
     group.step();
     expect([textOf(group.directive?.legs ?? null), group.directive?.halt]).toEqual(['B|a', null]);
+  });
+
+  it.for(['AB|', 'Ab|'])('calls a rebuilt leg tentative until a record is durable: %s', (stored) => {
+    const group = new Group('Ab', nodes);
+    const stepWith = (state: RecordFacts['state'], legs: string) => {
+      group.record = { ...group.record, state, legs: legsOf(legs) };
+      group.step();
+      return [textOf(group.directive?.legs ?? null), group.directive?.isTentative];
+    };
+    expect(stepWith('durable', 'Ab')).toEqual(['Ab|', undefined]);
+    group.state = stepCopied(group.state, keyOf(legsOf('Ab')), group.record).state;
+    expect(stepWith('to-change', 'Ab')).toEqual(['AB|', true]);
+    expect(stepWith('writing', 'AB')).toEqual(['AB|', true]);
+    expect(stepWith('unread', 'AB')).toEqual(['AB|', true]);
+    expect(stepWith('durable', stored)).toEqual([stored, undefined]);
   });
 
   it('makes no leg stale if the survivor fails during the halt, which begins anew', () => {

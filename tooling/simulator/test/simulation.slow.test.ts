@@ -54,6 +54,8 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // A rebuild ends on a node that is cut off, and whose history is then abandoned.
+  10_020_332,
   // A labelled mirror grows while the command is killed, a leg dies, or a halted node cannot reach a leg.
   7_420_011, 7_420_018, 7_420_085, 8_420_262,
   // One of three bare legs is dropped, and the first dies in the resync.

@@ -67,6 +67,11 @@ const Directive = z.object({
   ring: Count,
   /** As the log device has them. Null: unknown, or a leg has no identity. */
   legs: MirrorLegsSchema.nullable(),
+  /**
+   * The end of a rebuild is not on stable media yet. If it never gets there, the rebuilt legs are stale again, and
+   * kernels may write the first leg alone without a reload. Absent: it is, or an older daemon.
+   */
+  isTentative: z.boolean().optional(),
   /** Why the legs are left to the operator. */
   off: z.string().nullable(),
   /** All nodes suspend their mirror. The writer still waits for `nodes`. */

@@ -65,6 +65,8 @@ type Change = { readonly id: string; readonly next: MirrorLegs } & (
 export interface LegState {
   /** The legs that all tables must have. Null: some leg has no identity. Undefined: the record was not read yet. */
   readonly legs: MirrorLegs | null | undefined;
+  /** {@link legs} calls rebuilt legs complete, and the record on stable media may not. See {@link completedLegs}. */
+  readonly isTentative: boolean;
   /** The legs of the last `record` effect. */
   readonly toRecord: MirrorLegs | null;
   readonly change: Change | null;
@@ -100,6 +102,7 @@ const stepOf = ({ effects, ...state }: Draft): LegStep => ({ state, effects });
 /** `flaps`: those of an earlier state. Nothing else outlives it. */
 export const newLegState = (flaps: LegState['flaps'] = new Map()): LegState => ({
   legs: undefined,
+  isTentative: false,
   toRecord: null,
   change: null,
   obstacle: null,
@@ -128,15 +131,16 @@ export function stepCopied(state: LegState, key: string, record: RecordFacts): L
 
 /** What the nodes have to do. Null: that is not known yet. */
 export function directiveOf(
-  { legs, change, obstacle }: LegState,
+  { legs, isTentative, change, obstacle }: LegState,
   now: Situation,
-): Pick<Directive, 'legs' | 'off' | 'halt' | 'obstacle'> | null {
+): Pick<Directive, 'legs' | 'isTentative' | 'off' | 'halt' | 'obstacle'> | null {
   if (legs === undefined) return null;
   const { nodes = [], growth } = change?.phase === 'halting' ? change : {};
   const halt = change && { id: change.id, nodes, growth };
-  if (halt !== null || (legs !== null && legs.missing.length > 0)) return { legs, off: null, halt, obstacle };
+  const directive = { legs, off: null, halt, obstacle, ...(isTentative && { isTentative }) };
+  if (halt !== null || (legs !== null && legs.missing.length > 0)) return directive;
   const off = legs === null ? 'the log device does not name each leg by an identity' : foreignOf(now);
-  return { legs, off, halt, obstacle };
+  return { ...directive, off };
 }
 
 /** By the leg's id. Legs without a recent failure are left out. */
@@ -171,7 +175,9 @@ function readRecord(draft: Draft, { record, nowMs }: Situation): void {
       if (has(draft.legs?.used ?? [], id)) setFlaps(draft, id, legFailed(flapsOf(draft, id), nowMs));
     draft.legs = record.legs;
   } else if (record.substitute !== undefined) draft.legs ??= record.substitute;
-  draft.legs = completedLegs(draft, record) ?? draft.legs;
+  const completed = completedLegs(draft, record);
+  draft.legs = completed ?? draft.legs;
+  draft.isTentative = record.state !== 'durable' && (draft.isTentative || completed !== null);
 }
 
 function advance(draft: Draft, recorded: MirrorLegs, now: Situation): void {

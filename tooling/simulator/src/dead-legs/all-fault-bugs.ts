@@ -37,4 +37,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: 'this.state.isSuspending ||= isToReplace;',
     replace: '',
   },
+  {
+    name: 'all faults: a rebuilt leg is read directly before it is on record as complete',
+    seed: 10_020_332,
+    on: SHARED,
+    file: 'packages/daemon/src/cluster/legs/shared-reads.ts',
+    find: 'directive.isTentative === true',
+    replace: 'false',
+  },
 ];

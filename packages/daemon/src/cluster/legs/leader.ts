@@ -55,8 +55,8 @@ export class LegLeader {
 
   /** The leader has to be called after each step of the replica. */
   get isBusy(): boolean {
-    const { change, legs } = this.#init.machine.state;
-    if (change !== null || legs === undefined) return true;
+    const { change, legs, isTentative } = this.#init.machine.state;
+    if (change !== null || legs === undefined || isTentative) return true;
     return legs !== null && isCopying(legs) && completedLegs(this.#init.machine.state, this.#record) !== null;
   }
 

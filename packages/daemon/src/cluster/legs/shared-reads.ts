@@ -39,7 +39,8 @@ export class SharedReads implements DirectReads {
     if (directive.off !== null) return unsure(directive.off);
     if (recorded === null || !coordinator.followsDirective) return unsure('its table is changing');
     if (coordinator.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
-    return verdictOf(recorded, replica.controls.readsAnyLeg ? null : 'a node may write the first leg alone');
+    if (!replica.controls.readsAnyLeg) return verdictOf(recorded, 'a node may write the first leg alone');
+    return verdictOf(directive.isTentative === true ? { ...recorded, inTable: 1 } : recorded, null);
   }
 
   /** Other nodes may write the blocks. So the group copies their regions, from the first leg. */
