@@ -1,5 +1,6 @@
-import { readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readImageRecord } from '@dmlog/log';
 import { Errno, RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
@@ -7,6 +8,7 @@ import { openRuntimeState, type ServeParts, type ServeStart } from '../src/index
 import { loadMappingBinding, type MappingBinding } from '../src/state/binding.js';
 import { HEAD_BYTES } from '../src/state/format.js';
 import { RuntimeState } from '../src/state/runtime-state.js';
+import { leg } from './helpers/mirror-machine.js';
 import { errnoOf, Kernel, log, MemoryDevice, u64s, values } from './kernel.js';
 
 /** One daemon after the other on one runtime directory. The first is left standing where it died. */
@@ -160,6 +162,35 @@ describe('a daemon that is started again', () => {
     await second.ask(A, R.CLEAR_REGION, 4);
     await second.ask(A, R.CLEAR_REGION, 5);
     await expect.poll(() => device.isClean(4) && device.isClean(5), { timeout: 20_000 }).toBe(true);
+  });
+
+  it.for([
+    ['from its runtime state', (_file: string) => false, true],
+    ['from the device, after an older daemon', (file: string) => file.endsWith('.record'), false],
+    ['from the device, without any state', (_file: string) => true, false],
+  ] as const)('keeps the record of legs that it could not read, %s', async ([, isLost, isKept]) => {
+    const host = new Host();
+    const device = new MemoryDevice(REGIONS);
+    device.surveyed = [0, 1].map((n) => ({ ...leg(n), deviceNumber: `4008:${16 * n}`, holdsWrites: true }));
+    const first = await host.start(onDevice(device));
+    await first.resume(A, DISK);
+    const { devices } = readImageRecord(device.media) ?? {};
+    expect(devices?.map(({ staleSince }) => staleSince === null)).toEqual([true, false]);
+    for (const file of host.files.filter(isLost)) rmSync(file);
+
+    device.failReads = true;
+    const second = await host.start(onDevice(device));
+    if (only(second) === undefined) {
+      await second.construct(A, DISK, true);
+      await second.ask(A, R.RESUME);
+    }
+    await expect.poll(() => only(second)?.state).toBe('live');
+    await second.ask(A, R.MARK_REGION, 4);
+    expect(errnoOf(await second.ask(A, R.FLUSH))).toBe(isKept ? 0 : Errno.EIO);
+    device.failReads = false;
+    expect(errnoOf(await second.ask(A, R.FLUSH))).toBe(0);
+    expect(readImageRecord(device.media)?.devices).toEqual(devices);
+    expect(only(second)?.legs?.map(({ state }) => state)).toEqual(['complete', 'copying']);
   });
 
   it('finds both tables of a uuid, live and constructed', async () => {

@@ -18,6 +18,7 @@ export {
   LEG_NAME_BYTES,
   type LegIdentity,
   RECORD_LEGS_MAX,
+  RECORD_OFFSET,
   recordFault,
 } from './image-record.js';
 export {
@@ -32,6 +33,7 @@ export {
   judgeRecord,
   keepTrustedRegions,
   legsOfTable,
+  stopTrackingLegs,
   wholeLegs,
   withoutNosync,
 } from './image-subject.js';

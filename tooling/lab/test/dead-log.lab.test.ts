@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
+import { startSingled } from '../src/singled.js';
 import { lostWrites, type Writer } from './block-writer.js';
-import { DMLOGCTL, Rig, SLOW } from './legs-rig.js';
+import { DMLOGCTL, Rig, SLOW, writeBlock } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** A log device dies under verified writes, and comes back with a log that is wrong by then. */
@@ -89,4 +90,30 @@ it('a mirror goes on without its log device, never believes the outdated log, an
   await rig.machine.powerCut();
   expect(lostWrites(c, writers)).toEqual([]);
   expect(legsEqual(a, c)).toBe(true);
+});
+
+it('a daemon that starts beside a dead log device still knows which leg is stale', async () => {
+  const [a, b] = [disk(LEG), disk(LEG)];
+  const disks = { a, b, c: disk('1M'), log: disk('1M'), system: disk('4M') };
+  const writers: Writer[] = [];
+
+  const first = await Rig.boot(lab(), disks, ['a', 'b', 'log']);
+  await first.declare(DECLARATION);
+  await first.ctl('up m');
+  await expect.poll(() => first.isWhole(), SLOW).toBe(true);
+  await first.kill('a');
+  await first.machine.run(writeBlock());
+  await first.becomes('b m-missing');
+  await first.singled.stop('SIGKILL');
+  await first.kill('log');
+  first.singled = await startSingled(first.machine, { args: ['--log-level', 'info'] });
+  await first.logBecomes('core');
+  await (await first.write(writers)).end();
+  await first.machine.powerCut();
+
+  const rig = await Rig.boot(lab(), disks, ['a', 'b', 'log']);
+  await rig.ctl('up m');
+  await rig.becomes('b a in sync');
+  expect(lostWrites(a, writers)).toEqual([]);
+  await rig.machine.powerCut();
 });

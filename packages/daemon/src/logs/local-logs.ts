@@ -17,7 +17,8 @@ import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { openEpochStore } from '../state/epoch-store.js';
 import { type RuntimeState, sharedRecord } from '../state/runtime-state.js';
-import type { FoundLogInit, LogInit, LogKind } from './log-factory.js';
+import { type FoundLogInit, keyOf, type LogInit, type LogKind } from './log-factory.js';
+import { RecordGuard } from './record-guard.js';
 import { type KeptLog, ServedLog } from './served-log.js';
 
 /**
@@ -71,14 +72,14 @@ export class LocalLogs implements LogKind {
   make(init: LogInit): ServedLog {
     const log = this.#log(init, init.file?.allocate ?? null);
     log.prepare?.();
-    return this.#serve(init, log, this.#keep(init, log, init.reconnected));
+    return this.#serve(init, log, init.reconnected);
   }
 
   restore(init: FoundLogInit): ServedLog | string {
     const log = this.#log(init, init.file.allocate);
     const memory = init.file.load();
     const refusal = typeof memory === 'string' ? memory : log.restore(memory);
-    return refusal ?? this.#serve(init, log, this.#keep(init, log, true));
+    return refusal ?? this.#serve(init, log, true);
   }
 
   rehearse(init: FoundLogInit, bytesMax: number): void {
@@ -113,31 +114,47 @@ export class LocalLogs implements LogKind {
   }
 
   /** The epoch of a labelled mirror is kept until its last table goes. */
-  #keep(
-    { name: { uuid }, opened, file, reconnected }: LogInit,
+  #keepEpoch(
+    { name: { uuid }, opened, reconnected }: LogInit,
     log: DirtyLog,
-    isRestored: boolean,
+    isInherited: boolean,
   ): KeptLog | null {
     const labelled = opened?.store.labelled;
     if (labelled !== undefined && reconnected) labelled.hasLostState = true;
     const record = labelled === undefined ? null : sharedRecord(this.#init.state, uuid, 'epoch');
-    if (labelled === undefined || record === null) return file;
-    labelled.keepEpochs(openEpochStore(record, isRestored));
+    if (labelled === undefined || record === null) return null;
+    labelled.keepEpochs(openEpochStore(record, isInherited));
     return {
       discard: () => {
         if (this.#init.tablesOf(uuid).every((table) => table.log === log)) record.write(null);
-        file?.discard();
       },
     };
   }
 
-  #serve({ name, opened, findName }: LogInit, log: DirtyLog, kept: KeptLog | null): ServedLog {
+  /** @param isInherited the table was in use before this process. */
+  #serve(init: LogInit, log: DirtyLog, isInherited: boolean): ServedLog {
+    const { name, opened, findName, file, blockBytes } = init;
     const { reply, replyCount, copies, again, logger, onTableNeeded, failover, legsDirectory } = this.#init;
-    return new ServedLog({
+    const guard =
+      opened === null || opened.store.labelled !== undefined
+        ? null
+        : new RecordGuard({
+            store: opened.store,
+            isInherited,
+            kept: sharedRecord(this.#init.state, keyOf(name), 'record'),
+            allocateBlock: () => this.#init.allocateImage(blockBytes),
+            onFound: () => served.recordFound(),
+          });
+    const kept = [guard ?? this.#keepEpoch(init, log, isInherited), file];
+    const served: ServedLog = new ServedLog({
       name,
       log,
-      ...(opened === null ? {} : { store: opened.store, legs: opened.legs }),
-      kept,
+      ...(opened === null ? {} : { store: guard ?? opened.store, legs: opened.legs }),
+      kept: {
+        discard: () => {
+          for (const part of kept) part?.discard();
+        },
+      },
       reply,
       replyCount,
       copies,
@@ -155,5 +172,6 @@ export class LocalLogs implements LogKind {
       tables: () => this.#init.tablesOf(name.uuid),
       checkHotWrites: () => this.#init.checkHotWrites(name.uuid),
     });
+    return served;
   }
 }

@@ -447,6 +447,11 @@ export class ServedLog implements Served, IoTable {
     });
   }
 
+  /** See `RecordGuardInit.onFound`. */
+  recordFound(): void {
+    this.#io.whenServing(() => this.#closed || this.#inspectTable());
+  }
+
   giveUpImage(): boolean {
     this.copier?.stop();
     if (this.copier?.isBusy === true) return false;
