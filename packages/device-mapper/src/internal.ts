@@ -54,6 +54,7 @@ export {
 } from './mirror-line.js';
 export { LEG_HEALTH_TEXTS } from './mirror-status.js';
 export { withHealthyFirst } from './mirrors.js';
+export { hasNeedsLog, NEEDS_LOG, withNeedsLog } from './needs-log.js';
 export {
   devicesOf,
   mirrorsOf,

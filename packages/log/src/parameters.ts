@@ -42,6 +42,8 @@ export interface LogParameters {
   readonly permit?: string;
   /** `log_copies`: the log has a copy on each of several devices, and {@link device} is their anchor. */
   readonly logCopies?: true;
+  /** `needs_log`: the mirror does not go on without its log device. A log in memory only passes it on. */
+  readonly needsLog?: true;
   /** Everything after the target length, for STATUS_TABLE and for messages. */
   readonly argumentText: string;
 }
@@ -85,7 +87,7 @@ export interface ConstructorOptions {
   readonly memoryTypes?: readonly string[];
 }
 
-const OPTIONS = ['direct_reads', 'direct_writes', 'labelled', 'log_copies'];
+const OPTIONS = ['direct_reads', 'direct_writes', 'labelled', 'log_copies', 'needs_log'];
 const MEMORY_TYPE = { kind: 'core', clustered: false } as const;
 
 const PERMIT = 'permit=';
@@ -96,8 +98,8 @@ const PERMIT = 'permit=';
  *
  * Types and arguments: `core <region_size> [sync|nosync]`, `disk <dev> <region_size> [sync|nosync]`, the same
  * with `clustered-` or `clustered_` in front, each with an optional last `block_on_error` (LVM wrote it once;
- * it has no effect). `direct_reads` and `direct_writes` may stand anywhere among the arguments. The checks
- * are those of `create_log_context`, drivers/md/dm-log.c. Types of one's own: `memoryTypes`.
+ * it has no effect). `direct_reads`, `direct_writes` and `needs_log` may stand anywhere among the arguments.
+ * The checks are those of `create_log_context`, drivers/md/dm-log.c. Types of one's own: `memoryTypes`.
  *
  * @throws ConstructorError naming the argument that is wrong.
  */
@@ -127,6 +129,9 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
   const logCopies = rest.includes('log_copies');
   if (logCopies && (known.kind !== 'disk' || labelled))
     throw new ConstructorError('log_copies', 'only the disk log of a bare mirror can be on several devices');
+  const needsLog = rest.includes('needs_log');
+  if (needsLog && (known.clustered || labelled))
+    throw new ConstructorError('needs_log', 'it is only for bare mirrors that are not clustered');
   if (args.at(-1) === 'block_on_error') args.pop();
   const device = known.kind === 'disk' ? args.shift() : null;
   if (device === undefined || args.length < 1 || args.length > 2) {
@@ -155,6 +160,7 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
     ...(labelled ? { labelled } : {}),
     ...(permit === undefined ? {} : { permit: permit.slice(PERMIT.length) }),
     ...(logCopies ? { logCopies } : {}),
+    ...(needsLog ? { needsLog } : {}),
     ...(directWrites ? { directWrites } : {}),
     argumentText: [typeName, ...rest].join(' '),
   };

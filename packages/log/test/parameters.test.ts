@@ -72,6 +72,7 @@ describe('parseConstructor', () => {
     ['16384 disk', '', 'arguments'],
     ['16384 disk /dev/l', '/dev/l', 'arguments'],
     ['16384 disk /dev/l 1024 sync extra', '/dev/l 1024 sync extra', 'arguments'],
+    ['16384 disk /dev/l 1024 labelled needs_log', 'needs_log', 'bare mirrors'],
     ['16384 core 1000', '1000', 'power of two'],
     ['16384 core 1', '1', 'between'],
     ['16384 core 0', '0', 'between'],

@@ -44,6 +44,12 @@ describe('a declaration', () => {
       /:3: unknown key `region-size`; the keys are legs, log, .*regionSize/,
     ],
     ['an open string', `${LEGS}log = "/dev/c`, /:2: .*legs = \[/],
+    ['needsLog, and no log', `${LEGS}needsLog = true`, /:2: `needsLog`: it needs a log device/],
+    [
+      'needsLog in a cluster',
+      `${LEGS}needsLog = true\nclustered = true\nlog = "/dev/c"`,
+      /:2: `needsLog`: it is only for bare mirrors that are not clustered/,
+    ],
     ['a wait without an end', `${LEGS}waitSeconds = 1e9`, /:2: `waitSeconds`/],
   ])('with %s is refused, with its line and what to write', (_, text, message) => {
     expect(() => parseDeclaration(text, SOURCE)).toThrow(message);

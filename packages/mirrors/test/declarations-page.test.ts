@@ -31,7 +31,7 @@ describe('the reference of declarations', () => {
       spareAfterSeconds: SPARE_AFTER_SECONDS_DEFAULT,
       // These have no constant: their readers test for the other value.
       ...{ clustered: false, directReads: false, directWrites: false, integratedFlush: false, atBoot: true },
-      ...{ spares: [], spareLogs: [] },
+      ...{ needsLog: false, spares: [], spareLogs: [] },
     });
   });
 });

@@ -1,6 +1,5 @@
 import { basename } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFailed } from 'vitest';
-import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { lostWrites, type Writer } from './block-writer.js';
@@ -41,16 +40,6 @@ const spoil = (leg: Leg, ...sectors: number[]) =>
       dmsetup message ${leg} 0 enable; }
     ${sectors.map((sector) => `dmsetup message ${leg} 0 addbadblock ${sector}`).join('\n')}`);
 const repairOf = async (leg: Leg) => (await readsOf(rig))?.repairs.find((repair) => repair.leg === leg);
-
-/** Calls the resource agent. Returns its code and its reason. */
-async function agent(action: string): Promise<string> {
-  const { code, stderr } = await rig.machine.run(
-    `mkdir -p /run/bin; printf '#!/bin/sh\\nexec ${DMLOGCTL} "$@"\\n' >/run/bin/dmlogctl; chmod +x /run/bin/dmlogctl
-    PATH=/run/bin:$PATH OCF_RESKEY_name=m OCF_RESKEY_grace=0 ${PACKAGE_DIRECTORY}/../../packaging/ocf/mirror ${action}`,
-    { check: false, timeoutMs: POLL.timeout },
-  );
-  return `${code} ${stderr.replace('ocf-exit-reason:', '').trim()}`;
-}
 
 beforeAll(async () => {
   disks = { a: disk('32M'), b: disk('32M'), c: disk('32M'), log: disk('1M') };
@@ -245,11 +234,11 @@ describe('a mirror with direct reads', () => {
     for (const count of [1, 2, 3]) {
       expect(await breakOff(rig, 'up m', count)).toBe(true);
       if (count === 1) expect(await problems()).toContain('half-made');
-      if (count === 1) expect(await agent('monitor')).toBe('1 m is half made');
+      if (count === 1) expect(await rig.agent('monitor')).toBe('1 m is half made');
       if (count === 2) await rig.ctl('down m');
       await rig.ctl('up m');
       await readsFrom(rig, 'a', 'b');
-      if (count === 1) expect([await agent('monitor'), await agent('stop')]).toEqual(['0 ', '0 ']);
+      if (count === 1) expect([await rig.agent('monitor'), await rig.agent('stop')]).toEqual(['0 ', '0 ']);
       else await rig.ctl('down m');
       expect(await devicesOfM(rig)).toEqual([]);
     }

@@ -1,6 +1,7 @@
 import type { DaemonStatus } from '@dmlog/control';
 import { expect } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
+import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { guestProgram } from '../src/guest-program.js';
 import { type Disk, type Lab, type Machine, type Needs, parseMirrorStatus } from '../src/index.js';
 import { programPath } from '../src/programs.js';
@@ -87,6 +88,16 @@ export class Rig {
 
   ctl(command: string, check = true) {
     return this.machine.run(`${DMLOGCTL} ${command}`, { check, timeoutMs: 300_000 });
+  }
+
+  /** Calls the resource agent for `m`. Returns its code and its reason. */
+  async agent(action: string): Promise<string> {
+    const { code, stderr } = await this.machine.run(
+      `mkdir -p /run/bin; printf '#!/bin/sh\\nexec ${DMLOGCTL} "$@"\\n' >/run/bin/dmlogctl; chmod +x /run/bin/dmlogctl
+      PATH=/run/bin:$PATH OCF_RESKEY_name=m OCF_RESKEY_grace=0 ${PACKAGE_DIRECTORY}/../../packaging/ocf/mirror ${action}`,
+      { check: false, timeoutMs: SLOW.timeout },
+    );
+    return `${code} ${stderr.replace('ocf-exit-reason:', '').trim()}`;
   }
 
   async declare(text: string): Promise<void> {

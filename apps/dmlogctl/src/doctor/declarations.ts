@@ -7,6 +7,7 @@ import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import {
   hasDirectReads,
   hasDirectWrites,
+  hasNeedsLog,
   isClustered,
   logDeviceOf,
   standInPath,
@@ -153,6 +154,7 @@ function settingDifferences(
     clustered = false,
     directWrites = false,
     directReads = directWrites,
+    needsLog = false,
   }: Declaration,
   { lengthSectors, log }: MirrorLine,
 ): string[] {
@@ -165,6 +167,7 @@ function settingDifferences(
     ['clustered', clustered, isClustered(log)],
     ['directReads', directReads, hasDirectReads(log)],
     ['directWrites', directWrites, hasDirectWrites(log)],
+    ['needsLog', needsLog, hasNeedsLog(log)],
   ] as const;
   return settings.flatMap(([key, declared, live]) =>
     declared === undefined || declared === live ? [] : `${key} is ${live}, and ${declared} is declared`,

@@ -29,7 +29,7 @@ export function statusOf(
     recovering: copier?.nextRegion ?? summary.recovering,
     logDevice: served.device,
     ...(logCopies === undefined ? {} : { logCopies }),
-    deviceStatus: summary.deviceStatus,
+    deviceStatus: served.awaitsLogDevice === true ? 'D' : summary.deviceStatus,
     needsTable: summary.needsTable ?? (served.hasLostWrites === true ? 'lost-writes' : null),
     notBelieved: summary.notBelieved ?? null,
     ...(served.recordedLegs == null ? {} : { legs: legStatuses(served.recordedLegs) }),

@@ -12,6 +12,7 @@ import type { LogStandby } from '../local-failover/log-standby.js';
 import { type ServedCounters, WRITTEN_AGAIN } from '../requests/served.js';
 import { checkImage } from './image-check.js';
 import type { InterruptedFlush } from './interrupted-flush.js';
+import type { LogDeviceRetry } from './log-device-retry.js';
 
 /**
  * `missed`: the legs could not be flushed or checked, and nothing is lost by that. `lost`: a leg may have
@@ -44,6 +45,8 @@ export interface ImageRuns {
 export interface ImageRead {
   /** The log message for a log device that cannot be read. */
   readonly cannotRead: string;
+  /** Absent or null: the log gets the error. */
+  readonly retry?: LogDeviceRetry | null;
   /** Called with the mirror before the image is read. */
   readonly onMirror?: (mirror: MapperDevice) => void;
   /** Returns the parameters of the log that the image must describe. Null: the legs are not checked. */
@@ -81,6 +84,8 @@ export interface DeviceIoInit {
   readonly interrupted?: InterruptedFlush | null;
   /** Takes over when the log device fails. Absent or null: the log gets the error. */
   readonly standby?: LogStandby | null;
+  /** Repeats failed writes, so that neither the standby nor the log gets their error. Absent or null: nothing does. */
+  readonly retry?: LogDeviceRetry | null;
   readonly logger: Logger;
 }
 
@@ -150,7 +155,7 @@ export class DeviceIo {
   write(find: () => ImageRuns | null, done: (errno: number) => void): void {
     this.whenServing(() => {
       this.#writes++;
-      const { standby = null } = this.#init;
+      const { standby = null, retry = null } = this.#init;
       const end = (error: Error | null, isSettled = standby === null): void => {
         if (!isSettled && (error !== null || standby?.isRenewing))
           return void standby?.settle(error).then((left) => end(left, true));
@@ -167,7 +172,9 @@ export class DeviceIo {
       const { counters, store } = table;
       counters.writes++;
       for (let i = 0; i < found.runCount; i++) counters.bytesWritten += found.runs[2 * i + 1] as number;
-      store.writeRuns(found.image, found.runs, found.runCount, end, found.marksInWrite);
+      const { image, runs, runCount, marksInWrite } = found;
+      if (retry === null) store.writeRuns(image, runs, runCount, end, marksInWrite);
+      else retry.run((ended) => store.writeRuns(image, runs, runCount, ended, marksInWrite), end);
     });
   }
 
@@ -183,7 +190,7 @@ export class DeviceIo {
    */
   read(
     image: Uint8Array,
-    { cannotRead, onMirror, subjectOf, judge }: ImageRead,
+    { cannotRead, retry = null, onMirror, subjectOf, judge }: ImageRead,
     done: (errno: number, subject: ImageSubject | null) => void,
   ): void {
     this.whenServing(() => {
@@ -209,7 +216,9 @@ export class DeviceIo {
           end(error, subject === null || unwritten === null ? subject : { ...subject, unwritten });
         });
       };
-      const read = (): void => store.readImage(image, onRead, table?.parameters?.targetSectors);
+      const readOnce = (ended: typeof onRead): void =>
+        store.readImage(image, ended, table?.parameters?.targetSectors);
+      const read = (): void => (retry === null ? readOnce(onRead) : retry.run(readOnce, onRead));
       if (onMirror === undefined || legs?.mirror === undefined) return read();
       legs.mirror((error, mirror) => {
         if (error === null && mirror !== null) onMirror(mirror);

@@ -34,6 +34,7 @@ import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
+import { LogDeviceRetry } from './log-device-retry.js';
 import { NameLookup } from './name-lookup.js';
 import { checkReconnect, ReconnectedTable } from './reconnected-table.js';
 import { WriteRetry } from './write-retry.js';
@@ -91,6 +92,7 @@ export class ServedLog implements Served, IoTable {
   readonly #start: LabelledStart | null;
   readonly #reconnect: ReconnectedTable | null;
   readonly #retry: WriteRetry | null;
+  readonly #deviceRetry: LogDeviceRetry | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
   readonly #kept: KeptLog | null;
@@ -232,6 +234,14 @@ export class ServedLog implements Served, IoTable {
         onTableNeeded: () => this.#onTableNeeded(this),
         ...serving,
       });
+    this.#deviceRetry = this.parameters.needsLog
+      ? new LogDeviceRetry({
+          uuid: this.uuid,
+          device: this.device,
+          isOpen: () => !this.#closed,
+          logger: init.logger,
+        })
+      : null;
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
       device: this.device,
@@ -247,6 +257,7 @@ export class ServedLog implements Served, IoTable {
       checkHotWrites: this.hot && init.checkHotWrites,
       interrupted: this.#disk && interruptedFlushOf(this.#disk, init.name.uuid),
       standby: this.#standby,
+      retry: this.#deviceRetry,
       logger: init.logger,
     });
     this.#events = this.#disk === null ? null : this.#watch(this.#disk);
@@ -344,6 +355,10 @@ export class ServedLog implements Served, IoTable {
 
   get dmName(): string | null {
     return this.#lookup.name ?? this.#memory?.mirror ?? null;
+  }
+
+  get awaitsLogDevice(): boolean {
+    return this.#deviceRetry?.isFailing === true;
   }
 
   get failedLog(): SavedLegs['failedLog'] {
@@ -597,6 +612,7 @@ export class ServedLog implements Served, IoTable {
         this.#start !== null
           ? 'no copy of the log can be read'
           : 'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
+      retry: this.#deviceRetry,
       onMirror: (mirror) => {
         disk.setDaemonValues(firstEvents(mirror));
         this.#mirrorLegs.recordOwner(mirror);

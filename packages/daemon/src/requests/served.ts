@@ -200,6 +200,8 @@ export interface Served {
    * The table lacks `handle_errors`, so only events of the device `mirror` (`major:minor`) show lost writes.
    */
   watchEvents?(mirror: string): void;
+  /** The log device fails, and the log does not know it: its I/O is being retried. */
+  readonly awaitsLogDevice?: boolean;
   /** The log device that the mirror goes on without. */
   readonly failedLog?: SavedLegs['failedLog'];
   /**

@@ -56,6 +56,7 @@ const Keys = z.strictObject({
   integratedFlush: z.boolean().optional(),
   directReads: z.boolean().optional(),
   directWrites: z.boolean().optional(),
+  needsLog: z.boolean().optional(),
   waitSeconds: z.number().int().min(0).max(WAIT_SECONDS_MAX).optional(),
   spares: spares.optional(),
   spareLogs: spares.optional(),
@@ -80,19 +81,19 @@ const LabelledKeys = Keys.extend({
   },
 }).transform((keys) => ({ ...keys, legs: [] }));
 
-/** Why the keys contradict `directWrites`, or null. */
-function writesProblem({
-  directWrites,
-  directReads,
-  log,
-  logs,
-  labelled,
-}: Omit<Declaration, 'name'>): string | null {
-  if (directWrites !== true) return null;
-  if (directReads === false) return 'it needs direct reads: remove the line with directReads, or this one';
-  return (log ?? logs) === undefined && labelled !== true
-    ? 'it needs a log device: declare a log, or remove this line'
-    : null;
+/** A key that the others contradict, and why. Null: there is none. */
+function conflictOf(keys: Omit<Declaration, 'name'>): readonly [key: string, why: string] | null {
+  const { directWrites, directReads, needsLog, log, logs, labelled, clustered } = keys;
+  if (directWrites === true && directReads === false)
+    return ['directWrites', 'it needs direct reads: remove the line with directReads, or this one'];
+  if (needsLog === true && (labelled === true || clustered === true))
+    return ['needsLog', 'it is only for bare mirrors that are not clustered: remove this line'];
+  const needsDevice = (['directWrites', 'needsLog'] as const).find((key) => keys[key] === true);
+  if (needsDevice !== undefined && (log ?? logs) === undefined && labelled !== true)
+    return [needsDevice, 'it needs a log device: declare a log, or remove this line'];
+  if (log !== undefined && logs !== undefined)
+    return ['log', 'put this device into `logs`, and remove this line'];
+  return null;
 }
 
 const EXAMPLES = {
@@ -107,6 +108,7 @@ const EXAMPLES = {
   integratedFlush: 'true',
   directReads: 'true',
   directWrites: 'true',
+  needsLog: 'true',
   waitSeconds: '30',
   spares: '["/dev/disk/by-id/…"]',
   spareLogs: '["/dev/disk/by-id/…"]',
@@ -144,15 +146,11 @@ export function parseDeclaration(text: string, source: string): Declaration {
     throw new DeclarationError(source, line, `${what}; as in legs = ["/dev/disk/by-id/…", "…"]`, { cause });
   }
   const parsed = ((value as { labelled?: unknown }).labelled === true ? LabelledKeys : Keys).safeParse(value);
-  const problem = parsed.success ? writesProblem(parsed.data) : null;
-  if (problem !== null)
-    throw new DeclarationError(source, lineOf(text, 'directWrites'), `\`directWrites\`: ${problem}`);
-  if (parsed.data?.log !== undefined && parsed.data.logs !== undefined)
-    throw new DeclarationError(
-      source,
-      lineOf(text, 'log'),
-      '`log`: put this device into `logs`, and remove this line',
-    );
+  const conflict = parsed.success ? conflictOf(parsed.data) : null;
+  if (conflict !== null) {
+    const [key, why] = conflict;
+    throw new DeclarationError(source, lineOf(text, key), `\`${key}\`: ${why}`);
+  }
   if (parsed.success) return { name, ...parsed.data };
   const [issue] = parsed.error.issues;
   const unknown = issue?.code === 'unrecognized_keys' ? issue.keys[0] : undefined;

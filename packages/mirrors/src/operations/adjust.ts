@@ -44,6 +44,7 @@ import { deviceBusy } from './attach.js';
 import { bringUp } from './bring-up.js';
 import { adjustLogs } from './change-logs.js';
 import { growShared } from './grow-shared.js';
+import { adjustNeedsLog } from './needs-log.js';
 import { adjustLog } from './replace-log.js';
 import { type DeclaredFlags, eachDeclared } from './up.js';
 
@@ -65,6 +66,7 @@ export function adjust(
       ...(await adjustLogs(declaration, flags, connect, environment)),
       ...(declaration.directWrites === true ? [] : await adjustWrites(declaration, flags, environment)),
       ...(isBare ? await adjustLive(declaration, flags, connect, environment) : []),
+      ...(await adjustNeedsLog(declaration, flags, environment)),
       ...(await adjustReads(declaration, flags, environment)),
       ...(declaration.directWrites === true ? await adjustWrites(declaration, flags, environment) : []),
     ];

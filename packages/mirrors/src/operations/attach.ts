@@ -16,6 +16,7 @@ import {
   hasDirectReads,
   hasLogCopies,
   loadAndResume,
+  NEEDS_LOG,
   resumeCommand,
   suspendCommand,
 } from '@dmlog/device-mapper/internal';
@@ -69,7 +70,8 @@ export async function attachMirror(
 export function detachMirror(name: string, flags: DryRun, environment: MirrorEnvironment): Promise<number> {
   const detach = ({ kind, type, args }: TableLog): TableLog | null => {
     if (kind !== 'userspace') return null;
-    if (type === 'core' || type === 'disk') return { kind: type, args };
+    if (type === 'core' || type === 'disk')
+      return { kind: type, args: args.filter((argument) => argument !== NEEDS_LOG) };
     throw new CommandFailure(
       ExitCode.USAGE,
       `${name} has a log of type ${type}: the kernel has no clustered logs; make it a local mirror first, on one node, with the mirror removed on all others`,

@@ -8,6 +8,7 @@ import {
   logAnchorName,
   makeStandIn,
   mangledName,
+  NEEDS_LOG,
   standInCommand,
   standInPath,
   withDirectReads,
@@ -51,6 +52,7 @@ export interface CreateFlags extends DryRun, DeviceFlags {
   readonly integratedFlush?: boolean;
   readonly directReads?: boolean;
   readonly directWrites?: boolean;
+  readonly needsLog?: boolean;
   readonly handleErrors: boolean;
   /** The operator has chosen the first leg as the right one. */
   readonly isSourceChosen?: boolean;
@@ -241,6 +243,7 @@ function logOf(name: string, flags: CreateFlags, regionSectors: number, device: 
       String(regionSectors),
       ...(flags.sync === undefined ? [] : [flags.sync]),
       ...(device === null || flags.logCopies === undefined ? [] : [LOG_COPIES]),
+      ...(flags.needsLog === true ? [NEEDS_LOG] : []),
     ],
   };
 }

@@ -22,6 +22,7 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { dropLogAnchor } from '../log-copies/anchor.js';
 import { adjustLogs } from './change-logs.js';
 import { type CreateFlags, createMirror, REGION_SIZE_DEFAULT } from './create.js';
+import { requireNeededLog } from './needs-log.js';
 import type { StartFlags } from './start-labelled.js';
 import { waitForDevices } from './wait-for-devices.js';
 
@@ -76,6 +77,7 @@ async function startWith(
     ...{ ...seen, name, hasLog: logsOf(declaration).length > 0, isClustered: declaration.clustered === true },
     ...{ uuid: declaration.uuid, isDeclared: true, isDryRun: flags.dryRun === true },
   };
+  requireNeededLog(declaration, seen);
   await refuseBareLegs(begun, environment);
   const found = await withoutUnfitLegs(declaration, seen, environment);
   const source =
@@ -133,7 +135,18 @@ function withGrownSize(
 }
 
 function wantedMirror(
-  { log, logs, uuid, clustered, integratedFlush, directReads, directWrites, regionSize, size }: Declaration,
+  {
+    log,
+    logs,
+    uuid,
+    clustered,
+    integratedFlush,
+    directReads,
+    directWrites,
+    needsLog,
+    regionSize,
+    size,
+  }: Declaration,
   { legs, log: logDevice, copies, known: record }: DeclaredDevices,
   ordered: readonly ProbedDevice[],
   { dryRun, force, from }: StartFlags,
@@ -160,6 +173,7 @@ function wantedMirror(
     ...(integratedFlush === undefined ? {} : { integratedFlush }),
     ...(directReads === undefined ? {} : { directReads }),
     ...(directWrites === undefined ? {} : { directWrites }),
+    ...(needsLog === undefined ? {} : { needsLog }),
     ...(dryRun === undefined ? {} : { dryRun }),
     ...(force === true && !hasSource && (clustered !== true || there.length === legs.length)
       ? { sync: 'sync' }
