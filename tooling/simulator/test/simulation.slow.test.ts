@@ -54,6 +54,8 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The first leg loses its cache in a flush that is under way when the mirror is removed.
+  11_030_538,
   // A rebuild ends on a node that is cut off, and whose history is then abandoned.
   10_020_332,
   // A labelled mirror grows while the command is killed, a leg dies, or a halted node cannot reach a leg.

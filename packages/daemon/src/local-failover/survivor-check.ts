@@ -45,11 +45,19 @@ interface SurvivorCheckInit extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   readonly flushesEnded: () => Promise<unknown> | null;
 }
 
+interface Finding {
+  /** `major:minor` of the legs that show no failure. */
+  readonly alive: readonly string[];
+  /** False: the device is being removed, and only flushes were checked. */
+  readonly hasLetters: boolean;
+}
+
+const NO_FINDING: Finding = { alive: [], hasLetters: false };
+
 /** Finds the legs of a local mirror that are complete when its table ends, and puts them on record. */
 export class SurvivorCheck {
   readonly #init: SurvivorCheckInit;
-  /** Finds `major:minor` of the legs whose letters show no failure. */
-  readonly #check: EndCheck<string[]>;
+  readonly #check: EndCheck<Finding>;
   #isVoid = false;
   /** An earlier daemon may have known which leg has lost writes. */
   readonly #wasLossInherited: boolean;
@@ -118,14 +126,17 @@ export class SurvivorCheck {
     const { result } = this.#check;
     if (result === null || legs === null) return;
     const failed = failedLegs();
-    const alive = (result.found ?? []).filter((number) => !failed.includes(number));
+    const found = result.found ?? NO_FINDING;
+    const alive = found.alive.filter((number) => !failed.includes(number));
     const table = legs.devices.slice(0, legs.inTable);
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
     const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
     // Only an earlier daemon knew which leg has lost writes.
     const isUnexplained =
       disk?.needsTable === 'lost-writes' && survivors.length === table.length && !this.#isOnlyUnread;
-    const isUnsure = isUnexplained || !this.areLettersReliable;
+    // Without letters, only a leg that has failed I/O of the daemon changes the record.
+    const isUnseen = !found.hasLetters && survivors.length === table.filter(isComplete).length;
+    const isUnsure = isUnexplained || isUnseen || !this.areLettersReliable;
     if (isUnsure || survivors.length === 0) return disk?.withdrawSurvivors();
     if (!table.every(isAlive)) disk?.distrust(0, 0);
     const staleSince = Math.floor(Date.now() / 1000);
@@ -143,8 +154,8 @@ export class SurvivorCheck {
     }
   }
 
-  /** Never rejects. A device that is being removed shows no letters, so only a failed flush changes its record. */
-  async #findAlive(complete: readonly RecordedLeg[]): Promise<string[]> {
+  /** Never rejects. */
+  async #findAlive(complete: readonly RecordedLeg[]): Promise<Finding> {
     const { uuid, disk, probe, checkHotWrites, recordUnflushed } = this.#init;
     const flush = async (leg: RecordedLeg): Promise<string[]> => {
       if (await passesFlush(leg, probe.flush)) return [leg.deviceNumber ?? ''];
@@ -156,11 +167,12 @@ export class SurvivorCheck {
       await checkHotWrites();
       const device = await deviceOf(probe.ask, uuid);
       const flushed = (await Promise.all(complete.map(flush))).flat();
-      if (device === null) return flushed.length < complete.length ? flushed : [];
+      if (device === null) return { alive: flushed, hasLetters: false };
       const seen = await readLegHealth(probe.ask, device, uuid);
-      return seen.flatMap(({ deviceNumber, health }) => (hasAllWrites(health) ? deviceNumber : []));
+      const alive = seen.flatMap(({ deviceNumber, health }) => (hasAllWrites(health) ? deviceNumber : []));
+      return { alive, hasLetters: true };
     } catch {
-      return [];
+      return NO_FINDING;
     }
   }
 }

@@ -403,8 +403,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_611_093,
     on: 'labels',
     file: 'packages/daemon/src/local-failover/survivor-check.ts',
-    find: 'flushed.length < complete.length ? flushed : []',
-    replace: '[]',
+    find: '{ alive: flushed, hasLetters: false }',
+    replace: 'NO_FINDING',
   },
   {
     name: 'a table loses a leg that has not left the epoch',
