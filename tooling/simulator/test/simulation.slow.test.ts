@@ -54,6 +54,8 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The first of three legs is pulled, and the target of a rebuild fails.
+  9_030_650,
   // The first leg loses its cache in a flush that is under way when the mirror is removed.
   11_030_538,
   // A rebuild ends on a node that is cut off, and whose history is then abandoned.

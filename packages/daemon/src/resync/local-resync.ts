@@ -49,19 +49,22 @@ export class LocalResync {
     const { mirror } = init;
     this.#log = log;
     this.#init = init;
+    const arePulled = async (places: readonly number[]): Promise<boolean> => {
+      const table = await init.legs?.survey?.(init.uuid).catch(() => null);
+      return places.every((place) => table?.[place]?.isPulled === true);
+    };
     this.copier = new Copier({
       log,
       openTableLegs: (mayLackLegs) => this.#openLegs(mayLackLegs),
       recordFirstAlone: async () => {
+        // A pulled leg takes no write, so it cannot get ahead of the others.
+        if (mirror.recorded?.devices[0]?.staleSince === null && (await arePulled([0]))) return true;
         if (!(await mirror.recordFirstAlone())) return false;
         // Direct reads begin again with the legs of the new record.
         await init.stopDirectReads(init.uuid);
         return true;
       },
-      arePulled: async (places) => {
-        const table = await init.legs?.survey?.(init.uuid).catch(() => null);
-        return places.every((place) => table?.[place]?.isPulled === true);
-      },
+      arePulled,
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>
         wakeMirror(

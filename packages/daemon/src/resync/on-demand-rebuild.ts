@@ -6,7 +6,10 @@ import type { OpenLegs } from './running-copies.js';
 const RECORD_MS_MAX = 2000;
 
 export interface OnDemandInit {
-  /** Records all legs but the first as stale, and ends their direct reads. False: the first is stale itself. */
+  /**
+   * Records all legs but the first as stale, and ends their direct reads, unless the first was pulled. False: the
+   * first is stale itself.
+   */
   readonly recordFirstAlone: () => Promise<boolean>;
   /** Whether the disks at these places in the table are gone. Never rejects. Absent: that is unknown. */
   readonly arePulled?: (places: readonly number[]) => Promise<boolean>;

@@ -30,6 +30,22 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     replace: '&& false',
   },
   {
+    name: 'all faults: a complete leg becomes stale in favour of a pulled one',
+    seed: 9_030_650,
+    on: LOCAL,
+    file: 'packages/daemon/src/resync/local-resync.ts',
+    find: '(await arePulled([0]))',
+    replace: 'false',
+  },
+  {
+    name: 'all faults: a removal forgets a lost cache that an earlier flush has met',
+    seed: 11_030_538,
+    on: 'all faults and labels',
+    file: 'packages/daemon/src/local-failover/survivor-check.ts',
+    find: 'survivors.length === table.filter(isComplete).length',
+    replace: 'found.alive.length === table.filter(isComplete).length',
+  },
+  {
     name: 'all faults: a halted node without its state never resumes',
     seed: 10_000_091,
     on: SHARED,
