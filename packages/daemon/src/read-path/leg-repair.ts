@@ -11,9 +11,11 @@ import {
 import type { RepairStatus } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
 import type { DirectReads, Rewrite, Served } from '../requests/served.js';
-import { BUFFER_BYTES_MAX, Pace } from '../resync/copy-limits.js';
+import { Pace } from '../resync/copy-limits.js';
 import type { ReadDevices } from './read-devices.js';
 
+/** The search reads this much at once, and block by block if that fails. */
+const SEARCH_BYTES = 2 ** 20;
 /** A leg with more unreadable blocks than this at one time is dropped: 4 MiB. */
 export const BAD_BLOCKS_MAX = 1024;
 /** The share of time that the search takes of its leg. */
@@ -98,7 +100,7 @@ export class LegRepair {
 
   async #run(): Promise<void> {
     const { logger, uuid } = this.#init;
-    const buffer = alignedBuffer(BUFFER_BYTES_MAX);
+    const buffer = alignedBuffer(SEARCH_BYTES);
     this.#name = this.#mirror()?.leg.name || this.#name;
     this.#log('warn', 'has failed a read. Reads go to another leg, and the daemon looks for bad sectors');
     while (!this.#isClosed && (this.#bytesLeft > 0 || this.#bad.size > 0)) {

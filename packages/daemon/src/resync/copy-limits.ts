@@ -25,8 +25,8 @@ export class CopyLimits {
   }
 }
 
-/** The most that one read or write of the copier carries. */
-export const BUFFER_BYTES_MAX = 2 ** 20;
+/** The most that one read or write of the copier carries. More rebuilds faster, and delays other I/O longer. */
+export const BUFFER_BYTES_MAX = 2 ** 21;
 /** Copies of all mirrors that may be under way. Each holds a buffer, and threads of the pool. */
 const SLOTS = 16;
 /** This many slots are reserved for regions that the kernel waits for. */
