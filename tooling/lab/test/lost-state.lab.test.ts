@@ -58,3 +58,33 @@ it('is resumed by a clusterd that finds it halted, with the legs that the other 
   expect(await output(second, get(3))).toBe('without a');
   await second.becomes('b b');
 });
+
+it('is still known to lack a leg by a clusterd whose first read of the log device fails', async () => {
+  const shared = (size: string) => disk(size, { shared: true });
+  const disks = { a: shared('4M'), b: shared('4M'), c: shared('1M'), log: shared('1M') };
+  const cluster = await bootCluster(lab(), { machines: 1, modules: ['dm-dust'], disks });
+  onTestFinished(() => cluster.powerCut());
+  const rig = await Rig.ofNode(cluster.node(1).machine, disks, ['a', 'b', 'log'], '');
+  await rig.declare(`${DECLARATION}clustered = true\n`);
+  await rig.ctl('up m');
+  await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
+  await rig.kill('a');
+  await output(rig, put(3, 'without a'));
+  await rig.becomes('b b');
+  await loseState(rig);
+  // Reads of the first sector fail, and a write would succeed.
+  await output(
+    rig,
+    `dmsetup load log --table '0 ${disks.log.sectors} dust ${rig.machine.device('log')} 0 512'; dmsetup resume log
+    dmsetup message log 0 addbadblock 0; dmsetup message log 0 enable`,
+  );
+  rig.singled = await startClusterd(rig.machine, { args });
+  await expect.poll(() => rig.errors().join(), SLOW).toContain('THE LOG DEVICE HAS FAILED');
+  await rig.heal('log');
+  await output(rig, put(4, 'next'));
+  const legs = async () => (await rig.singled.status()).logs[0]?.legs?.map(({ state }) => state);
+  await expect.poll(legs, SLOW).toEqual(['complete', 'missing']);
+  await rig.heal('a');
+  await rig.becomes('b a in sync');
+  expect(await output(rig, `${get(3, 'a')}; ${get(4, 'a')}`)).toBe('without a\nnext');
+});

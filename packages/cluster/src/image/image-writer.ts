@@ -414,7 +414,7 @@ export class ImageWriter {
     const result = evaluateForFounder({ image, errno, subject }, parameters, this.record);
     if (result.found === null) this.deviceStatus = 'D';
     if (result.found === null && errno === 0) this.refused = true;
-    else if (result.refusal === undefined) this.#image = image;
+    else if (result.refusal === undefined && subject?.keepsRecord !== true) this.#image = image;
     return result;
   }
 

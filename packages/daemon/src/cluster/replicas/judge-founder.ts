@@ -24,6 +24,9 @@ const RECONNECT_MS = 10_000;
 
 const UNPROVEN = 'a leg is missing, and no witness shows whether the mirror ran on it alone';
 
+/** For a table that is in use or halted. It cannot be refused, and its founder must not overwrite the record. */
+const UNREAD: ImageSubject = { legs: [], doubt: null, keepsRecord: true };
+
 interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
   readonly standby: SharedStandby | null;
@@ -44,11 +47,11 @@ export function judgeFounder(
     if (isFounding && coordinator?.growth.isUnderWay === true && replica.mirror === 'suspended')
       return coordinator.growth.judge(isRead ? readImageRecord(image) : null, coordinator.recorded);
     // A halted table may be older than the record, and is never resumed.
-    if (coordinator !== null && replica.mirror === 'suspended') return null;
+    if (coordinator !== null && replica.mirror === 'suspended') return isRead ? null : UNREAD;
     // So may a table in use, whose node has given up its state for a snapshot that never came.
     if (coordinator?.hasVerifiedTable === true && isFounding && replica.mirror !== 'resuming') {
       await waitForOthers(replica);
-      return null;
+      return isRead ? null : UNREAD;
     }
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
     if (!isFounding) return found;
@@ -111,9 +114,10 @@ async function judgeReconnect(
   const { parameters } = replica;
   const hasFailover = async () => coordinator !== null && !isLvmUuid((await founder.mapperDevice())?.uuid);
   if (parameters.labelled === true || (await hasFailover())) await waitForOthers(replica);
-  if (image !== null && !(await isProven(coordinator)))
+  if (image === null) return (await hasFailover()) ? UNREAD : null;
+  if (!(await isProven(coordinator)))
     return { legs: [], doubt: { reason: `${UNPROVEN}: bring that leg back`, copies: false } };
-  if (image === null || parameters.labelled === true || recordFault(image) !== null) return null;
+  if (parameters.labelled === true || recordFault(image) !== null) return null;
   // The table of a degraded mirror is replaced if it has other legs than the record.
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;
   const subject = await check();
