@@ -165,10 +165,10 @@ describe('a daemon that is started again', () => {
   });
 
   it.for([
-    ['from its runtime state', (_file: string) => false, true],
-    ['from the device, after an older daemon', (file: string) => file.endsWith('.record'), false],
-    ['from the device, without any state', (_file: string) => true, false],
-  ] as const)('keeps the record of legs that it could not read, %s', async ([, isLost, isKept]) => {
+    ['from its runtime state', /^$/, true],
+    ['from the device, after an older daemon', /\.record$/, false],
+    ['from the device, without any state', /./, false],
+  ] as const)('keeps the record of legs that it could not read, %s', async ([, lost, isKept]) => {
     const host = new Host();
     const device = new MemoryDevice(REGIONS);
     device.surveyed = [0, 1].map((n) => ({ ...leg(n), deviceNumber: `4008:${16 * n}`, holdsWrites: true }));
@@ -176,7 +176,7 @@ describe('a daemon that is started again', () => {
     await first.resume(A, DISK);
     const { devices } = readImageRecord(device.media) ?? {};
     expect(devices?.map(({ staleSince }) => staleSince === null)).toEqual([true, false]);
-    for (const file of host.files.filter(isLost)) rmSync(file);
+    for (const file of host.files) if (lost.test(file)) rmSync(file);
 
     device.failReads = true;
     const second = await host.start(onDevice(device));

@@ -32,6 +32,7 @@ export class RecordGuard implements ImageStore {
   /** The first sector as it was last read or written. Null: not by this process. */
   #sector: Buffer | null = null;
   #lacksRecord = false;
+  #isClosed = false;
   #block: Uint8Array | null = null;
 
   constructor(init: RecordGuardInit) {
@@ -65,6 +66,7 @@ export class RecordGuard implements ImageStore {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#init.store.close();
   }
 
@@ -91,7 +93,7 @@ export class RecordGuard implements ImageStore {
   }
 
   #keep(image: Uint8Array): void {
-    if (this.#sector?.compare(image, 0, SECTOR_BYTES) === 0) return;
+    if (this.#isClosed || this.#sector?.compare(image, 0, SECTOR_BYTES) === 0) return;
     this.#sector = Buffer.from(image.subarray(0, SECTOR_BYTES));
     this.#init.kept?.write({ sector: this.#sector.toString('base64') });
   }
