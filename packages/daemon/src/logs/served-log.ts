@@ -1,4 +1,3 @@
-import { untrustedImageMessage } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -36,7 +35,8 @@ import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { LogDeviceRetry } from './log-device-retry.js';
 import { NameLookup } from './name-lookup.js';
-import { checkReconnect, ReconnectedTable } from './reconnected-table.js';
+import { ReconnectedTable } from './reconnected-table.js';
+import { logStart, startJudgeOf } from './start-judge.js';
 import { WriteRetry } from './write-retry.js';
 
 /** Keeps a log's state for the next daemon. */
@@ -617,47 +617,29 @@ export class ServedLog implements Served, IoTable {
         disk.setDaemonValues(firstEvents(mirror));
         this.#mirrorLegs.recordOwner(mirror);
       },
-      ...this.#startCheck(disk),
+      subjectOf: () => disk.parameters,
+      judge: startJudgeOf({
+        disk,
+        mirror: this.#mirrorLegs,
+        hasStateFile: this.#memory !== null,
+        labelled: this.#start,
+        resync: this.#resync,
+        previous: () => {
+          const previous = this.#previous();
+          return previous instanceof ServedLog ? previous.#start : null;
+        },
+        isOnlyTable: () => this.#otherTables().length === 0,
+      }),
     };
     this.#io.read(disk.image, read, (errno, subject) => this.#imageRead(disk, errno, subject));
   }
 
-  #startCheck(disk: DiskLog): Pick<ImageRead, 'subjectOf' | 'judge'> {
-    const subjectOf = () => disk.parameters;
-    if (this.#memory === null && !this.#mirrorLegs.isManaged && !disk.hasLostState) return { subjectOf };
-    const judge: ImageRead['judge'] = async (isRead, check) => {
-      if (disk.hasLostState && !this.#mirrorLegs.isManaged) return checkReconnect(disk, await check());
-      const previous = this.#previous();
-      const start = previous instanceof ServedLog ? previous.#start : null;
-      await this.#start?.prepare(isRead, start, this.#otherTables().length === 0);
-      const subject = await this.#mirrorLegs.judge(isRead, async () => {
-        const checked = await check();
-        return this.#resync === null ? checked : this.#resync.resumeDrop(disk, checked);
-      });
-      // Nothing holds such a table, and a refused log would leave its writes out of the image.
-      const isUnheld = subject?.doubt?.copies === false && !this.#mirrorLegs.facts.hasWrongFirst;
-      if (isUnheld && disk.hasLostState && this.#start === null) return null;
-      await this.#start?.flushLeavingLegs(subject);
-      return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
-    };
-    return { subjectOf, judge };
-  }
-
   #imageRead(disk: DiskLog, errno: number, subject: ImageSubject | null): void {
-    const about = { uuid: this.uuid, device: this.device };
     const refused = this.#step((effects) => (this.#start ?? disk).imageRead(errno, effects, subject));
     this.#isRecordDue = disk.awaitsRecord && disk.hasLostState;
+    const about = { uuid: this.uuid, device: this.device };
     if (refused !== null) this.#logger.error(about, refused);
-    else if (errno === 0 && !this.#mirrorLegs.facts.isHeld) {
-      const { notBelieved: reason, needsTable } = disk.summary();
-      // The failover reports a wrong first leg.
-      if (reason != null && (this.#failover === null || subject?.doubt?.rightFirst === undefined))
-        this.#logger.error({ ...about, reason }, untrustedImageMessage(reason, needsTable === 'first-leg'));
-      this.#logger.info(
-        { ...about, inSync: disk.inSyncCount, regions: disk.regionCount },
-        'log resumed from its image',
-      );
-    }
+    else if (errno === 0) logStart(disk, this.#mirrorLegs, subject, { about, logger: this.#logger });
     this.#unanswered.askAgain();
     this.#inspectTable();
   }
