@@ -82,6 +82,7 @@ export {
   stepLegs,
 } from './failover/state-machine.js';
 export { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from './labels/cluster.js';
+export type { CopiesAccess } from './labels/copies-access.js';
 export { CopyContent, firstContent } from './labels/copy-content.js';
 export {
   absentOf,
@@ -119,7 +120,7 @@ export {
   TAIL_BYTES,
   writtenAtOf,
 } from './labels/layout.js';
-export { type CopiesAccess, type EpochStore, LogCopies, type ReadLog } from './labels/log-copies.js';
+export { type EpochStore, LogCopies, type ReadLog } from './labels/log-copies.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
 export {
   blankLabel,

@@ -1,12 +1,13 @@
 import { isCleanIn, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
+import type { CopiesAccess } from '../src/labels/copies-access.js';
 import { firstContent } from '../src/labels/copy-content.js';
 import { covers, doubtOf, nextEpoch } from '../src/labels/epochs.js';
 import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
 import { IMAGE_AT, legBytesOf, writtenAtOf } from '../src/labels/layout.js';
-import { type CopiesAccess, LogCopies } from '../src/labels/log-copies.js';
+import { LogCopies } from '../src/labels/log-copies.js';
 import { LEGS, twoLegLabel } from './two-leg-label.js';
 
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };

@@ -1,42 +1,34 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import { type ImageRecord, type RecordedLeg, readImageRecord, writeImageRecord } from '@dmlog/log';
+import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, isComplete } from '@dmlog/log/internal';
 import type { ClusterClaim } from './cluster.js';
-import { CopyContent, type IsMarked, type LogContent, type Piece, writePieces } from './copy-content.js';
+import type { CopiesAccess } from './copies-access.js';
+import { CopyContent, type IsMarked } from './copy-content.js';
 import {
-  absentOf,
-  covers,
-  doubtOf,
-  type Epoch,
-  nextEpoch,
-  settle,
-  sortLabels,
-  whyNotBehind,
-} from './epochs.js';
+  closeAll,
+  completeMembersOf,
+  hasItsMembers,
+  hasOnlyStale,
+  idOf,
+  join,
+  lacksTableLeg,
+  noCopy,
+  onEach,
+  outdatesLastSource,
+  repair,
+  type Session,
+  sourcesOf,
+  updateWanted,
+  writeCopies,
+} from './copy-session.js';
+import { absentOf, covers, doubtOf, type Epoch, nextEpoch, settle } from './epochs.js';
 import { FirstWrites } from './first-writes.js';
 import { writeLegLabel } from './growth.js';
-import { type Label, LISTED_LEGS_MAX } from './label.js';
-import { CopiesError, LabelledDisk, type RawDisk } from './labelled-disk.js';
+import type { Label } from './label.js';
+import { CopiesError, type LabelledDisk } from './labelled-disk.js';
 import { isLayout } from './layout.js';
-import { unwritableWitness, type WitnessAccess, Witnesses } from './witnesses.js';
-
-/** The machine on which the copies are used. What it opens, {@link LogCopies} closes. */
-export interface CopiesAccess extends WitnessAccess {
-  /** The disks to begin with. */
-  openLegs(): Promise<RawDisk[]>;
-  /** The labels of the mirror on any disk, for a node that can read no leg of its table. Never rejects. */
-  findLabels?(): Promise<readonly Label[]>;
-  /** The disks of `openLegs` may all be outdated. Unless an epoch is known, a witness has to show that they are not. */
-  mayBeOutdated?(): boolean;
-  /** Random, and hexadecimal. */
-  newTag(): string;
-  /** Reads a copy. Default: as a leg has it. */
-  contentOn?(disk: RawDisk, label: Label): Promise<LogContent>;
-  /** The disks that are to have a copy. Default: the legs that the record has in the table. */
-  wanted?(label: Label): readonly string[];
-  /** The record wants this leg, and its copy is out. */
-  onFailed?(leg: string, error: unknown): void;
-}
+import { type LoadOptions, loadSession } from './load-session.js';
+import { unwritableWitness, Witnesses } from './witnesses.js';
 
 /** Carries the newest epoch to the next process, or to other nodes. */
 export interface EpochStore {
@@ -68,32 +60,6 @@ export interface ReadLog {
   readonly isSteady: boolean;
   /** Each leg that could start the mirror was read, and has the length of this record. */
   readonly isLengthAgreed: boolean;
-}
-
-interface LoadOptions {
-  /** Also opens the members that the table lacks. */
-  readonly seeksMembers?: boolean;
-  /** Of the session before, unless that has failed. */
-  readonly earlier?: LogContent | undefined;
-}
-
-interface Session {
-  /** The newest. */
-  label: Label;
-  content: LogContent;
-  /** The legs whose labels could be read at first. */
-  readonly present: readonly string[];
-  /** As of the read: see {@link ReadLog}. */
-  readonly isLengthAgreed: boolean;
-  /** The disks that hold {@link content}, once they have the repairs. */
-  copies: LabelledDisk[];
-  repairs: readonly Piece[];
-  /** The legs that the record has in the table. */
-  wanted: readonly string[];
-  /** Legs that are not tried again while the record wants them. */
-  readonly failed: Map<string, unknown>;
-  /** The labels of the members that were dropped since the last settled epoch. */
-  dropped: Label[];
 }
 
 /**
@@ -223,9 +189,9 @@ export class LogCopies {
       const longer = content.lengthened(layout, sectors, this.#access.allocate);
       session.content = longer;
       session.repairs = longer.pieces;
-      await this.#repair(session);
+      await repair(session);
       await this.#change(session, { lengthSectors: layout.lengthSectors });
-      await this.#writeCopies(session, longer.recordLength(sectors));
+      await writeCopies(session, longer.recordLength(sectors));
     });
   }
 
@@ -240,7 +206,7 @@ export class LogCopies {
     return this.#enqueue(false, async (session) => {
       // The table still writes such a leg, so it must not miss a first write.
       const joinsFirst = lacksTableLeg(session, image);
-      if (joinsFirst) await this.#join(session);
+      if (joinsFirst) await join(session, this.#access);
       if (this.#isInUse && !isFact && outdatesLastSource(session, image)) throw noCopy(session);
       await this.#store(session, image, runs, count, isMarked);
       if (joinsFirst || this.#needsEpoch(session)) await this.#change(session, {});
@@ -304,7 +270,7 @@ export class LogCopies {
   /** Begins an epoch. Clones from before it are old copies afterwards. */
   beginEpoch(change: EpochChange): Promise<Label> {
     return this.#enqueue(false, async (session) => {
-      await (change.mayBeOutdated === true ? this.#dirtyAll(session) : this.#repair(session));
+      await (change.mayBeOutdated === true ? this.#dirtyAll(session) : repair(session));
       await this.#change(session, change);
       return session.label;
     });
@@ -335,73 +301,14 @@ export class LogCopies {
     await closeAll(copies);
   }
 
-  async #load({ seeksMembers = false, earlier }: LoadOptions): Promise<Session> {
-    const disks = await this.#openLegs(seeksMembers);
-    try {
-      const { newest, usable } = sortLabels(disks);
-      if (newest === null)
-        throw new CopiesError(
-          usable.every(({ label }) => label.epoch === 0)
-            ? 'no leg has a label that can be read'
-            : 'the legs have diverged',
-        );
-      const { label } = newest;
-      const present = usable.map(idOf);
-      await this.#requireCurrent(label, present);
-      const current = usable.filter((disk) => disk.label.tags[0] === label.tags[0]);
-      const reads = await Promise.allSettled(
-        current.map(
-          ({ disk }) =>
-            this.#access.contentOn?.(disk, label) ?? CopyContent.on(disk, label, this.#access.allocate),
-        ),
-      );
-      const [content, ...others] = reads.flatMap((read) => (read.status === 'fulfilled' ? read.value : []));
-      if (content === undefined) throw (reads[0] as PromiseRejectedResult).reason;
-      const copies = current.filter((_, i) => reads[i]?.status === 'fulfilled');
-      await closeAll(disks.filter((disk) => !copies.includes(disk)));
-      const isLengthAgreed =
-        absentOf(label, copies.map(idOf)).length === 0 &&
-        others.every(({ sectors }) => sectors === content.sectors);
-      const repairs = content.merge(others, earlier);
-      if (content instanceof CopyContent && hasEmptyLeg(label, content.record))
-        repairs.push(...content.doubtWritten());
-      this.#recordEpoch(label);
-      const wanted = this.#access.wanted?.(label) ?? wantedOf(content.record);
-      return {
-        label,
-        content,
-        present,
-        isLengthAgreed,
-        copies,
-        repairs,
-        wanted,
-        failed: new Map(),
-        dropped: [],
-      };
-    } catch (error) {
-      await closeAll(disks);
-      throw error;
-    }
-  }
-
-  /** Another node may have made a leg a member that this node's table lacks. */
-  async #openLegs(seeksMembers: boolean): Promise<LabelledDisk[]> {
-    const opened = await Promise.all(
-      (await this.#access.openLegs()).map((disk) => LabelledDisk.of(disk, this.#access)),
-    );
-    const disks = opened.filter((disk) => disk !== null);
-    const tried = disks.map(idOf);
-    const strays = disks.length === 0 ? ((await this.#access.findLabels?.()) ?? []) : [];
-    while (tried.length < LISTED_LEGS_MAX) {
-      const label = sortLabels(disks).newest?.label;
-      const lists = seeksMembers ? [label, this.#known] : label?.isClustered === true ? [label] : strays;
-      const [id] = lists.flatMap((one) => (one == null ? [] : absentOf(one, tried)));
-      if (id === undefined) break;
-      tried.push(id);
-      const found = await LabelledDisk.of(await this.#access.open(id), this.#access);
-      if (found !== null) disks.push(found);
-    }
-    return disks;
+  async #load(options: Pick<LoadOptions, 'seeksMembers' | 'earlier'>): Promise<Session> {
+    const session = await loadSession(this.#access, {
+      ...options,
+      known: this.#known,
+      requireCurrent: (label, present) => this.#requireCurrent(label, present),
+    });
+    this.#recordEpoch(session.label);
+    return session;
   }
 
   #recordEpoch(label: Label): void {
@@ -434,12 +341,6 @@ export class LogCopies {
     return this.#witnesses.labelOf(label);
   }
 
-  /** Before any other write: a clear must not overtake the bit that says that its region was written. */
-  async #repair(session: Session): Promise<void> {
-    await this.#writeCopies(session, session.repairs);
-    session.repairs = [];
-  }
-
   async #store(
     session: Session,
     image: Uint8Array,
@@ -447,25 +348,20 @@ export class LogCopies {
     count: number,
     isMarked: IsMarked,
   ): Promise<void> {
-    await this.#repair(session);
-    await this.#writeCopies(session, session.content.takeDue(image, runs, count));
+    await repair(session);
+    await writeCopies(session, session.content.takeDue(image, runs, count));
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
-    if (runs[0] === 0) await this.#updateWanted(session);
+    if (runs[0] === 0) await updateWanted(session, this.#access);
     // First: a region that any copy calls written is never made equal again, whatever ends this write.
     if (fresh.length > 0 && session.copies.some(({ label }) => label.hasOldData))
       await this.#firstWrites.prepare(fresh, session.copies, sourcesOf(session), (copies, work) =>
-        this.#onEach(
+        onEach(
           session,
           copies.filter((copy) => session.copies.includes(copy)),
           work,
         ),
       );
-    await this.#writeCopies(session, pieces);
-  }
-
-  async #writeCopies(session: Session, pieces: readonly Piece[]): Promise<void> {
-    if (pieces.length > 0)
-      await this.#onEach(session, session.copies, ({ disk }) => writePieces(disk, pieces));
+    await writeCopies(session, pieces);
   }
 
   #dirtyAll(session: Session): Promise<void> {
@@ -475,44 +371,11 @@ export class LogCopies {
     return this.#store(session, dirty, [0, dirty.byteLength], 1, () => false);
   }
 
-  /** The record may have changed. A leg that it does not want is not written any more. */
-  async #updateWanted(session: Session): Promise<void> {
-    const wanted = this.#access.wanted?.(session.label) ?? wantedOf(session.content.record);
-    session.wanted = wanted;
-    for (const id of session.failed.keys()) if (!wanted.includes(id)) session.failed.delete(id);
-    await this.#dropCopies(session, (copy) => !wanted.includes(idOf(copy)));
-  }
-
-  async #dropCopies(session: Session, isOut: (copy: LabelledDisk) => boolean): Promise<void> {
-    const out = session.copies.filter(isOut);
-    session.copies = session.copies.filter((copy) => !out.includes(copy));
-    const members = absentOf(session.label, []);
-    session.dropped.push(...out.map(({ label }) => label).filter(({ leg }) => members.includes(leg)));
-    await closeAll(out);
-  }
-
-  /** Works on these copies in parallel. Returns false if one has failed: that copy is dropped. */
-  async #onEach(
-    session: Session,
-    copies: readonly LabelledDisk[],
-    work: (copy: LabelledDisk) => Promise<void>,
-  ): Promise<boolean> {
-    let hasFailed = false;
-    const attempt = (copy: LabelledDisk): Promise<void> =>
-      work(copy).catch((error: unknown) => {
-        hasFailed = true;
-        session.failed.set(idOf(copy), error);
-      });
-    await Promise.all(copies.map(attempt));
-    if (hasFailed) await this.#dropCopies(session, (copy) => session.failed.has(idOf(copy)));
-    return !hasFailed;
-  }
-
   /** Makes the copies that work the members of a settled epoch. Each round that fails has one copy less. */
   async #change(session: Session, change: EpochChange): Promise<void> {
-    await this.#updateWanted(session);
+    await updateWanted(session, this.#access);
     if (session.copies.length === 0) session.failed.clear();
-    await this.#join(session);
+    await join(session, this.#access);
     const former = absentOf(session.label, []);
     const joiners = session.copies.filter((copy) => !former.includes(idOf(copy)));
     for (let isSettled = false; !isSettled; ) {
@@ -524,24 +387,6 @@ export class LogCopies {
     }
     this.#hasBegunEpoch = true;
     for (const [leg, error] of session.failed) this.#access.onFailed?.(leg, error);
-  }
-
-  /** Gives the whole log to the wanted legs that have no copy. */
-  async #join(session: Session): Promise<void> {
-    const { wanted, failed, label, content } = session;
-    const joiners: LabelledDisk[] = [];
-    for (const id of wanted) {
-      if (failed.has(id) || session.copies.some((copy) => idOf(copy) === id)) continue;
-      const found = await LabelledDisk.of(await this.#access.open(id), this.#access);
-      const why = found?.label.leg === id ? whyNotBehind(label, found.label) : 'its label cannot be read';
-      if (found !== null && why === null) joiners.push(found);
-      else {
-        failed.set(id, new CopiesError(why ?? ''));
-        await found?.disk.close();
-      }
-    }
-    session.copies = [...session.copies, ...joiners];
-    await this.#onEach(session, joiners, ({ disk }) => writePieces(disk, content.pieces));
   }
 
   async #beginAndSettle(
@@ -572,9 +417,7 @@ export class LogCopies {
       // A joiner must not know of an epoch that the others could go on without.
       for (const isJoiner of [false, true]) {
         const copies = session.copies.filter((copy) => joiners.includes(copy) === isJoiner);
-        if (
-          !(await this.#onEach(session, copies, (copy) => writeLegLabel(copy, label, this.#access.allocate)))
-        )
+        if (!(await onEach(session, copies, (copy) => writeLegLabel(copy, label, this.#access.allocate))))
           return false;
       }
       return true;
@@ -600,7 +443,7 @@ export class LogCopies {
     session.label = label;
     // A write that fails may have reached its disk, which would then start without the legs that have left.
     this.#recordEpoch(label);
-    if (!(await this.#onEach(session, session.copies, (copy) => copy.write(label)))) return false;
+    if (!(await onEach(session, session.copies, (copy) => copy.write(label)))) return false;
     session.dropped = [];
     // The witness stays while a leg leaves, so the next write changes it.
     this.#isWitnessToChange &&= leaves;
@@ -612,70 +455,4 @@ export class LogCopies {
     const lacksFile = label.witness === null && !label.isClustered && this.#access.wanted === undefined;
     return lacksFile && this.#isInUse && this.#witnesses.canOpen(label, this.#access.machine);
   }
-}
-
-const idOf = ({ label }: LabelledDisk): string => label.leg;
-
-const wantedOf = ({ legs, inTable }: ImageRecord): string[] =>
-  legs.slice(0, inTable).filter((id) => id !== null);
-
-const closeAll = (copies: readonly LabelledDisk[]): Promise<unknown> =>
-  Promise.all(copies.map(({ disk }) => disk.close()));
-
-/** The copies are the members of a settled epoch, and no wanted leg is left to try. */
-function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
-  const ids = copies.map(idOf);
-  return (
-    copies.length > 0 &&
-    copies.every((copy) => copy.label.settled === label.epoch) &&
-    absentOf(label, ids).length === 0 &&
-    wanted.every((id) => ids.includes(id) || failed.has(id))
-  );
-}
-
-/** Whether a wanted leg that `image` keeps in the table has no copy, and was not tried yet. */
-function lacksTableLeg({ copies, wanted, failed }: Session, image: Uint8Array): boolean {
-  if (copies.length + failed.size >= wanted.length) return false;
-  const untried = wanted.filter((id) => !failed.has(id) && !copies.some((copy) => idOf(copy) === id));
-  const record = readImageRecord(image);
-  return record !== null && wantedOf(record).some((id) => untried.includes(id));
-}
-
-/**
- * Whether the write that adds a leg was interrupted, so that its record may be paired with the earlier clean
- * bits. A cluster dirties the regions in an earlier write.
- */
-const hasEmptyLeg = ({ legs, isClustered }: Label, { devices }: ImageRecord): boolean =>
-  !isClustered && devices.some((leg) => !isComplete(leg) && !legs.some(({ id }) => id === leg.identity));
-
-const sourcesOf = ({ content, copies }: Session): RecordedLeg[] =>
-  content.record.devices.filter(
-    (leg) => isComplete(leg) && copies.some((copy) => idOf(copy) === leg.identity),
-  );
-
-function completeMembersOf({ content, label, present }: Session): RecordedLeg[] {
-  const members = label.legs.filter(({ id, state }) => state === 'member' && present.includes(id));
-  return content.record.devices.filter(
-    (leg) => isComplete(leg) && members.some(({ id }) => id === leg.identity),
-  );
-}
-
-/** Copies on stale legs have no data to go on with, and an epoch of theirs would make the labels diverge. */
-const hasOnlyStale = (session: Session): boolean =>
-  session.content.record.devices.some(isComplete) && sourcesOf(session).length === 0;
-
-/** A record that was planned before a copy failed may call only that leg complete. No leg could start then. */
-function outdatesLastSource(session: Session, image: Uint8Array): boolean {
-  if (session.failed.size === 0 || session.label.isClustered) return false;
-  const complete = readImageRecord(image)?.devices.filter(isComplete) ?? [];
-  const hasCopy = ({ identity }: RecordedLeg): boolean =>
-    session.copies.some((copy) => idOf(copy) === identity);
-  return sourcesOf(session).length > 0 && complete.length > 0 && !complete.some(hasCopy);
-}
-
-function noCopy({ failed }: Session): CopiesError {
-  const [cause] = failed.values();
-  return new CopiesError(`no leg takes a copy of the log: ${(cause as Error | undefined)?.message}`, {
-    cause,
-  });
 }

@@ -33,7 +33,7 @@ export const LATE_EPOCH = [
 ];
 
 export const WITHOUT_SCAN = [
-  change('legs/src/labels/log-copies.ts', 'disks.length === 0 ?', 'false ?'),
+  change('legs/src/labels/load-session.ts', 'disks.length === 0 ?', 'false ?'),
   change('daemon/src/cluster/legs/leader.ts', ' ?? undefined)', ')'),
 ];
 
@@ -53,10 +53,10 @@ export const EARLY_WRITTEN = [
 /** While a leg has no copy, that mark is stored before the bit. */
 export const MARKS_FIRST = change(
   'legs/src/labels/log-copies.ts',
-  'await this.#writeCopies(session, pieces);',
+  'await writeCopies(session, pieces);',
   `if (fresh.length > 0 && session.copies.length < session.content.record.devices.length)
-    await this.#writeCopies(session, pieces.slice(0, 1));
-  await this.#writeCopies(session, pieces);`,
+    await writeCopies(session, pieces.slice(0, 1));
+  await writeCopies(session, pieces);`,
 );
 
 export const REPAIRS_BY_COPY = change(

@@ -1,0 +1,22 @@
+import type { LogContent } from './copy-content.js';
+import type { Label } from './label.js';
+import type { RawDisk } from './labelled-disk.js';
+import type { WitnessAccess } from './witnesses.js';
+
+/** The machine on which the copies are used. What it opens, `LogCopies` closes. */
+export interface CopiesAccess extends WitnessAccess {
+  /** The disks to begin with. */
+  openLegs(): Promise<RawDisk[]>;
+  /** The labels of the mirror on any disk, for a node that can read no leg of its table. Never rejects. */
+  findLabels?(): Promise<readonly Label[]>;
+  /** The disks of `openLegs` may all be outdated. Unless an epoch is known, a witness has to show that they are not. */
+  mayBeOutdated?(): boolean;
+  /** Random, and hexadecimal. */
+  newTag(): string;
+  /** Reads a copy. Default: as a leg has it. */
+  contentOn?(disk: RawDisk, label: Label): Promise<LogContent>;
+  /** The disks that are to have a copy. Default: the legs that the record has in the table. */
+  wanted?(label: Label): readonly string[];
+  /** The record wants this leg, and its copy is out. */
+  onFailed?(leg: string, error: unknown): void;
+}
