@@ -183,3 +183,10 @@ export const UNRECORDED_SURVIVORS: readonly Mutation[] = [
   change('daemon/src/local-failover/survivor-check.ts', ' || outlivesFailure', ''),
   change('daemon/src/local-failover/table-starts.ts', 'mirror.labelled !== undefined &&', ''),
 ];
+
+/** As `given`: a cluster's writer sends no second directive when the end of a rebuild has become durable. */
+export const NEVER_TENTATIVE = change(
+  'legs/src/failover/state-machine.ts',
+  "draft.isTentative = record.state !== 'durable' &&",
+  'draft.isTentative = false &&',
+);

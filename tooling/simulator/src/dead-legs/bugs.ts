@@ -4,6 +4,7 @@ import {
   change,
   FEWER_FAULTS,
   type Mutation,
+  NEVER_TENTATIVE,
   ONE_PAGE_TEST,
   UNCHECKED_CORE_END,
   UNCHECKED_ENDS,
@@ -178,7 +179,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: stay out of the group after a restart during a halt',
     seed: 3_000_051,
-    given: [...KERNEL_COPIES, UNHELD_IMAGE],
+    given: [NEVER_TENTATIVE, ...KERNEL_COPIES, UNHELD_IMAGE],
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
     find: 'controls.joinsSuspended = this.state.isHalted;',
@@ -197,6 +198,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
     given: [
+      NEVER_TENTATIVE,
       FEWER_FAULTS,
       ...KERNEL_COPIES,
       ...CHECK_WITHIN_FLUSH,
@@ -229,7 +231,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   { ...UNRECORDED_IN_DROP, seed: 1_999_738, given: UNCHECKED_ENDS, on: 'dead legs' },
   {
     ...UNREAD_LETTERS,
-    given: [...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
+    given: [NEVER_TENTATIVE, ...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     seed: 6_991_008,
     on: 'hot extents and shared dead legs',
   },

@@ -2,6 +2,7 @@ import {
   change,
   EARLY_FULL_COUNT,
   type Mutation,
+  NEVER_TENTATIVE,
   ONE_PAGE_TEST,
   UNCHECKED_BARE_END,
   UNCHECKED_CORE_END,
@@ -41,6 +42,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: end a bare table without a check (cluster)',
     seed: 3_401_118,
+    given: NEVER_TENTATIVE,
   },
   {
     ...change('daemon/src/cluster/legs/reporter.ts', ', ...this.#state.failures.unflushed];', '];'),
@@ -55,6 +57,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: forget the report of a daemon that has left',
     seed: 3_402_717,
+    given: NEVER_TENTATIVE,
   },
   {
     ...change(
@@ -66,6 +69,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: resume with a failed leg whose drop is put off',
     seed: 3_402_717,
+    given: NEVER_TENTATIVE,
   },
   {
     ...change('daemon/src/local-failover/table-events.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),

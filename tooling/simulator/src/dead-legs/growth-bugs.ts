@@ -1,5 +1,4 @@
-import type { Mutation } from '../mutate.js';
-import { FEWER_FAULTS } from '../mutate.js';
+import { FEWER_FAULTS, type Mutation, NEVER_TENTATIVE } from '../mutate.js';
 
 const GROWING: Pick<Mutation, 'on' | 'needs'> = {
   on: 'shared dead legs',
@@ -24,7 +23,7 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     file: 'packages/legs/src/failover/growth.ts',
     find: 'isUnanimous || sectors !== tableSectors ? tableSectors : null',
     replace: 'null',
-    given: FEWER_FAULTS,
+    given: [NEVER_TENTATIVE, FEWER_FAULTS],
   },
   {
     name: 'growth: leave the labels short',

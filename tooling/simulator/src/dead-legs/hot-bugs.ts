@@ -1,5 +1,5 @@
 import { KERNEL_COPIES } from '../kernel-copies.js';
-import { type Mutation, UNCHECKED_ENDS, UNCHECKED_JOINS } from '../mutate.js';
+import { type Mutation, NEVER_TENTATIVE, UNCHECKED_ENDS, UNCHECKED_JOINS } from '../mutate.js';
 import { LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
 
 const HOT_STATE = 'packages/daemon/src/hot-extents/hot-state.ts';
@@ -36,7 +36,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   {
     name: 'hot extents: hot before the mark is durable (cluster)',
     seed: 6_000_816,
-    given: [...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
+    given: [NEVER_TENTATIVE, ...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     file: 'packages/cluster/src/node/hot-marks.ts',
     on: SHARED,
     needs: hasSlowMarks,

@@ -1,6 +1,7 @@
 import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   type Mutation,
+  NEVER_TENTATIVE,
   TRUSTED_EVENT,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
@@ -201,6 +202,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a clustered table stays after its failed FLUSH',
     seed: 8_761_051,
     given: [
+      NEVER_TENTATIVE,
       ...REMOVED_BY_HAND,
       ...KERNEL_COPIES,
       ...FIRST_COPY,
@@ -438,6 +440,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/mirrors/src/operations/labelled-legs.ts',
     find: 'if (mayBeJoining) return null;',
     replace: '',
+    given: NEVER_TENTATIVE,
   },
   {
     name: 'only the table tells of a forced start',
@@ -454,7 +457,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/legs/src/failover/state-machine.ts',
     find: 'if (needsLogBack(legs, reports, withoutLog))',
     replace: 'if (false)',
-    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
+    given: [NEVER_TENTATIVE, ...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
   },
   {
     ...WITHOUT_VERDICT,

@@ -1,4 +1,4 @@
-import { type Mutation, UNCHECKED_ENDS } from '../mutate.js';
+import { type Mutation, NEVER_TENTATIVE, UNCHECKED_ENDS } from '../mutate.js';
 
 const COPIER = 'packages/daemon/src/cluster/resync/shared-copier.ts';
 const PLAN = 'packages/legs/src/cluster/copy-plan.ts';
@@ -44,7 +44,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'if (!this.isBusy) return false;',
     replace: 'return false;',
-    given: [UNANNOUNCED, ...UNCHECKED_ENDS],
+    given: [NEVER_TENTATIVE, UNANNOUNCED, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: a given-up region is read before the stale legs have it',
