@@ -32,7 +32,7 @@ async function heldWrite(block: number) {
 }
 
 beforeAll(async () => {
-  disks = { a: disk('4M'), b: disk('4M'), c: disk('1M'), log: disk('1M') };
+  disks = { a: disk('4M'), b: disk('4M'), c: disk('1M'), log: disk('1M'), log2: disk('1M') };
   rig = await Rig.boot(lab(), disks, ['a', 'b', 'log'], NEEDS, NO_MARK_AHEAD);
   await rig.machine.run('mkdir -p /etc/dmlog/mirrors.d');
 });
@@ -102,7 +102,7 @@ describe('a mirror with needsLog', () => {
   });
 
   it('starts on another machine only with its log device, and gives the stale leg what it missed', async () => {
-    rig = await Rig.boot(lab(), disks, ['a', 'b'], NEEDS);
+    rig = await Rig.boot(lab(), disks, ['a', 'b'], NEEDS, NO_MARK_AHEAD);
     await rig.machine.run('mkdir -p /etc/dmlog/mirrors.d');
     await declare(true);
     const refused = await rig.machine.run(`${DMLOGCTL} up m --force`, { check: false });
@@ -114,5 +114,22 @@ describe('a mirror with needsLog', () => {
     expect(lostWrites(disks.a, writers)).toEqual([]);
     expect(textOn('a', 600)).toBe('held');
     expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
+  it('goes on without one of two log devices, and waits for the last', async () => {
+    await rig.plug('log2');
+    await rig.ctl('up m');
+    await rig.ctl('mirror log m /dev/mapper/log2 --add');
+    await rig.logsBecome('log:current log2:current');
+    await rig.fail('log2');
+    await output(rig, put(800, 'done'));
+    await rig.logsBecome('log:current log2:missing');
+    const write = await heldWrite(900);
+    await rig.heal('log');
+    await write.exited;
+    await rig.heal('log2');
+    await rig.logsBecome('log:current log2:current');
+    expect([textOn('a', 800), textOn('a', 900), textOn('b', 900)]).toEqual(['done', 'held', 'held']);
+    expect(await output(rig, 'dmsetup table m')).toContain(' needs_log log_copies 2 ');
   });
 });
