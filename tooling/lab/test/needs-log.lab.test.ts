@@ -121,6 +121,7 @@ describe('a mirror with needsLog', () => {
     await rig.ctl('up m');
     await rig.ctl('mirror log m /dev/mapper/log2 --add');
     await rig.logsBecome('log:current log2:current');
+    expect(await rig.agent('validate-all')).toBe('0 ');
     await rig.fail('log2');
     await output(rig, put(800, 'done'));
     await rig.logsBecome('log:current log2:missing');
