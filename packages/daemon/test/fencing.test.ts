@@ -64,6 +64,27 @@ describe.each(KINDS)('%s', (_kind, of, text) => {
     expect(await work(first)).toEqual([1, 5]);
   });
 
+  it('has a founder wait for a node that it saw in the group, and lost before that node sent the state', async () => {
+    const machines = new Machines([1, 2, 3]);
+    machines.config = { cluster: { reload: 'off', fencing: 'manual' } };
+    const construct = async (id: number): Promise<Kernel> => {
+      const kernel = await machines.start(id);
+      await replyTo(kernel, kernel.send(of, RequestType.CTR, new TextEncoder().encode(text)));
+      return kernel;
+    };
+    await expectOk(await construct(3), of, RequestType.RESUME);
+    machines.nodes.hang(3);
+    const founder = await construct(1);
+    const resumed = expectOk(founder, of, RequestType.RESUME);
+    await becomes(async () => clusterOf(founder, of).phase, 'introducing');
+    machines.nodes.network.partition([[1, 2], [3]]);
+    await resumed;
+    expect(clusterOf(founder, of).unfenced).toEqual([3]);
+    expect(await work(founder)).toEqual([0, 0]);
+    byHand(founder, 3);
+    await becomes(async () => (await work(founder))[0], 1);
+  });
+
   it('asks again until the fencing is confirmed, and never on the side without quorum', async () => {
     const asked: number[] = [];
     let isOff = false;

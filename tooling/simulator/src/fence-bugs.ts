@@ -10,4 +10,12 @@ export const FENCE_BUGS: readonly Mutation[] = [
     find: 'await confirm({ nodeId, lostAtMs: inquiry.lostAtMs });',
     replace: 'await confirm({ nodeId, lostAtMs: inquiry.lostAtMs }).catch(() => {});',
   },
+  {
+    name: 'fencing: a founder does not wait for a node that was lost during its join',
+    file: 'packages/cluster/src/membership/agreement.ts',
+    seed: 2_540_140,
+    on: 'fencing',
+    find: 'if (lost.length > 0) core.listener.lost?.(lost);',
+    replace: '',
+  },
 ];

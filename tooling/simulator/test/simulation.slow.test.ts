@@ -54,6 +54,8 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The only node with the state freezes during a copy, while another joins and then founds the log.
+  2_540_140,
   // The first of three legs is pulled, and the target of a rebuild fails.
   9_030_650,
   // The first leg loses its cache in a flush that is under way when the mirror is removed.

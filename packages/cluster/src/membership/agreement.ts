@@ -159,6 +159,8 @@ export class Agreement {
     core.state = state;
     core.joiners.clear();
     this.#foundingInput = null;
+    const lost = core.hellos.lost;
+    if (lost.length > 0) core.listener.lost?.(lost);
     core.agreedRing = core.ring.id;
     core.become('active');
     this.#expect(new Set([core.self.nodeId]));

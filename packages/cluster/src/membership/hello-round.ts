@@ -53,6 +53,13 @@ export class HelloRound {
     if (known === LeaveReason.LEAVE || reason === LeaveReason.NODEDOWN) this.gone.set(nodeId, reason);
   }
 
+  /** The nodes that have left both the group and the ring, and whose kernels may still have the mirror. */
+  get lost(): number[] {
+    return [...this.gone].flatMap(([nodeId, reason]) =>
+      reason === LeaveReason.LEAVE || this.#ring.nodes.includes(nodeId) ? [] : nodeId,
+    );
+  }
+
   /** A hello counts only if its sender knew the same members. Otherwise the sender sends another. */
   receive({ nodeId, pid }: GroupMember, nonce: number, hello: Hello): void {
     if (hello.membersDigest === this.#ring.membersDigest) this.received.set(nodeId, { hello, nonce, pid });
