@@ -190,3 +190,10 @@ export const NEVER_TENTATIVE = change(
   "draft.isTentative = record.state !== 'durable' &&",
   'draft.isTentative = false &&',
 );
+
+/** As `given`: a founder waits for no node that was lost during its join. */
+export const FOUNDER_KNOWS_NO_LOSS = change(
+  'cluster/src/membership/agreement.ts',
+  'lost.length > 0',
+  'false',
+);

@@ -3,6 +3,7 @@ import {
   CHECK_WITHIN_FLUSH,
   change,
   FEWER_FAULTS,
+  FOUNDER_KNOWS_NO_LOSS,
   type Mutation,
   NEVER_TENTATIVE,
   ONE_PAGE_TEST,
@@ -247,6 +248,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: 'legs: an upgrade forgets a refused table',
     seed: 3_977_717,
     given: [
+      FOUNDER_KNOWS_NO_LOSS,
       FEWER_FAULTS,
       ONE_PAGE_TEST,
       change(

@@ -1,5 +1,6 @@
 import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
+  FOUNDER_KNOWS_NO_LOSS,
   type Mutation,
   NEVER_TENTATIVE,
   TRUSTED_EVENT,
@@ -122,7 +123,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
-    given: [...KERNEL_COPIES, ...FIRST_COPY, SETTLED_LATER, UNCHECKED_JOINS],
+    given: [FOUNDER_KNOWS_NO_LOSS, ...KERNEL_COPIES, ...FIRST_COPY, SETTLED_LATER, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);',
