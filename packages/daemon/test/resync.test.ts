@@ -11,10 +11,11 @@ import {
 } from '@dmlog/legs/internal';
 import type { ImageRecord, RecordedLeg } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CopiesToStaleLegs } from '../src/resync/copies-to-stale-legs.js';
-import { BUFFER_BYTES_MAX, CopySlots, Pace } from '../src/resync/copy-limits.js';
+import { BUFFER_BYTES_MAX, CopyLimits, CopySlots, Pace } from '../src/resync/copy-limits.js';
 import { OnDemandRebuild } from '../src/resync/on-demand-rebuild.js';
+import { RunningCopies } from '../src/resync/running-copies.js';
 import { copy, Leg, PAGE, PAGES } from './helpers/paged-legs.js';
 
 describe('a copy', () => {
@@ -280,4 +281,25 @@ describe('the limits of copies', () => {
     expect(slots.take(PAGE, true, wake)).toBe(urgent[0]);
     expect(new CopySlots().take(2 ** 30, true, wake)).toHaveLength(BUFFER_BYTES_MAX);
   });
+});
+
+it('copies long runs only while no I/O waits for a copy, and no rate is set', async () => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  let rate = 0;
+  const limits = new CopyLimits(() => rate);
+  vi.spyOn(limits, 'percent', 'get').mockReturnValue(100);
+  const onEnded = vi.fn();
+  const running = new RunningCopies({
+    ...{ uuid: 'm', parameters: { regionSizeSectors: 1024, targetSectors: 2 ** 20 }, limits, onEnded },
+    ...{ isAborted: () => false, onRewritten: () => {}, onReady: () => {} },
+  });
+  const lengths = [running.nextRunRegions];
+  running.begin({ from: 0, to: 1 }, { legs: [], sources: [] }, true);
+  await expect.poll(() => onEnded.mock.calls.length).toBe(1);
+  lengths.push(running.nextRunRegions);
+  vi.advanceTimersByTime(1000);
+  lengths.push(running.nextRunRegions);
+  rate = 2 ** 30;
+  expect([...lengths, running.nextRunRegions]).toEqual([8, 2, 8, 2]);
 });

@@ -25,8 +25,8 @@ export class CopyLimits {
   }
 }
 
-/** The most that one read or write of the copier carries. More rebuilds faster, and delays other I/O longer. */
-export const BUFFER_BYTES_MAX = 2 ** 21;
+/** The most that one read or write of the copier carries. */
+export const BUFFER_BYTES_MAX = 2 ** 22;
 /** Copies of all mirrors that may be under way. Each holds a buffer, and threads of the pool. */
 const SLOTS = 16;
 /** This many slots are reserved for regions that the kernel waits for. */
@@ -74,6 +74,7 @@ export class Pace {
   #excessBytes = 0;
   #atMs = 0;
   #idleUntilMs = 0;
+  #urgentAtMs = Number.NEGATIVE_INFINITY;
 
   /** How long to wait before asking again; 0: a copy may begin. `bytesPerSecond` 0: no limit. */
   waitMs(nowMs: number, bytesPerSecond: number): number {
@@ -91,7 +92,13 @@ export class Pace {
 
   /** A copy has ended that a read or write waited for. The next is likely to follow, and comes first. */
   endedUrgent(beganMs: number, nowMs: number): void {
+    this.#urgentAtMs = nowMs;
     this.#idleUntilMs = Math.max(this.#idleUntilMs, nowMs + Math.min(PAUSE_MS_MAX, nowMs - beganMs));
+  }
+
+  /** No read or write has waited for a copy of its own lately. */
+  isUndisturbed(nowMs: number): boolean {
+    return nowMs - this.#urgentAtMs >= PAUSE_MS_MAX;
   }
 
   /** A background copy has ended. Copies may take `percent` of the time. */

@@ -72,7 +72,7 @@ export class CopyRuns {
       from = this.#firstDue(0);
     }
     if (from < 0) return null;
-    const end = from + this.#running.runRegionsMax;
+    const end = from + this.#running.nextRunRegions;
     let to = from + 1;
     while (to < end && this.#isDue(to)) to++;
     return { from, to };

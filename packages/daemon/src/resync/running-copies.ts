@@ -8,6 +8,7 @@ import type { LostBlocks } from './lost-blocks.js';
 export const BACKGROUND_RUNS = 3;
 /** A read or write may have to wait for a whole run. */
 const RUN_REGIONS_MAX = 4;
+const RUN_BYTES_MAX = 2 ** 20;
 
 /** Regions `from..to-1`, which are copied together. */
 export interface Run {
@@ -41,8 +42,24 @@ export class RunningCopies {
   constructor(init: RunningCopiesInit) {
     this.#init = init;
     this.#regionBytes = init.parameters.regionSizeSectors * SECTOR_BYTES;
-    const inBuffer = Math.floor(BUFFER_BYTES_MAX / this.#regionBytes);
-    this.runRegionsMax = Math.max(1, Math.min(RUN_REGIONS_MAX, inBuffer));
+    this.runRegionsMax = Math.max(
+      1,
+      Math.min(RUN_REGIONS_MAX, Math.floor(RUN_BYTES_MAX / this.#regionBytes)),
+    );
+  }
+
+  /**
+   * The most regions of the next run of a local mirror. Each request costs a trip through the thread pool, so runs
+   * that {@link RUN_BYTES_MAX} has cut fill a whole buffer, while they delay no I/O and have no limit to keep.
+   */
+  get nextRunRegions(): number {
+    const { limits } = this.#init;
+    const isFree =
+      limits.bytesPerSecond() === 0 && limits.percent >= 100 && this.#pace.isUndisturbed(performance.now());
+    const isCut = RUN_REGIONS_MAX * this.#regionBytes >= RUN_BYTES_MAX;
+    return isFree && isCut
+      ? Math.max(1, Math.floor(BUFFER_BYTES_MAX / this.#regionBytes))
+      : this.runRegionsMax;
   }
 
   get isIdle(): boolean {
