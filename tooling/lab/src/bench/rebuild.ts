@@ -9,7 +9,8 @@ import { startSingled } from '../singled.js';
 import { ensureMdadm } from '../tools.js';
 
 const DMLOGCTL = `node ${programPath('dmlogctl')}`;
-const MIB = 1024;
+/** No rebuild may end under its load, whose time would count all the same. */
+const MIB = 4096;
 const SECTORS = MIB * 2048;
 /** Rates are taken over this time, or until the rebuild ends. */
 const SECONDS = 3;
@@ -100,6 +101,7 @@ async function measure(machine: Machine, subject: Subject, load: (typeof LOADS)[
     .map(Number);
   const rate = (after - before) / 2048 / (to - from);
   if (load === null) return [rate];
+  if (after >= SECTORS) throw new Error('the rebuild has ended under its load: enlarge the mirror');
   const { writesPerSecond, readsPerSecond } = fioResult(stdout);
   return [rate, writesPerSecond + readsPerSecond];
 }
