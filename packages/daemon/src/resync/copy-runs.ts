@@ -72,7 +72,8 @@ export class CopyRuns {
       from = this.#firstDue(0);
     }
     if (from < 0) return null;
-    const end = from + this.#running.nextRunRegions;
+    // Writes that were answered early wait for no copy of their own, but share the disks with this one.
+    const end = from + (this.written.size > 0 ? this.#running.runRegionsMax : this.#running.nextRunRegions);
     let to = from + 1;
     while (to < end && this.#isDue(to)) to++;
     return { from, to };
