@@ -72,6 +72,8 @@ const Directive = z.object({
    * kernels may write the first leg alone without a reload. Absent: it is, or an older daemon.
    */
   isTentative: z.boolean().optional(),
+  /** {@link legs} is null because the log device has failed. It may record stale legs. Absent: no, or an older daemon. */
+  isUnread: z.boolean().optional(),
   /** Why the legs are left to the operator. */
   off: z.string().nullable(),
   /** All nodes suspend their mirror. The writer still waits for `nodes`. */

@@ -67,6 +67,8 @@ export interface LegState {
   readonly legs: MirrorLegs | null | undefined;
   /** {@link legs} calls rebuilt legs complete, and the record on stable media may not. See {@link completedLegs}. */
   readonly isTentative: boolean;
+  /** {@link legs} has come from the record, and not from its substitute. */
+  readonly hasRead: boolean;
   /** The legs of the last `record` effect. */
   readonly toRecord: MirrorLegs | null;
   readonly change: Change | null;
@@ -103,6 +105,7 @@ const stepOf = ({ effects, ...state }: Draft): LegStep => ({ state, effects });
 export const newLegState = (flaps: LegState['flaps'] = new Map()): LegState => ({
   legs: undefined,
   isTentative: false,
+  hasRead: false,
   toRecord: null,
   change: null,
   obstacle: null,
@@ -131,14 +134,15 @@ export function stepCopied(state: LegState, key: string, record: RecordFacts): L
 
 /** What the nodes have to do. Null: that is not known yet. */
 export function directiveOf(
-  { legs, isTentative, change, obstacle }: LegState,
+  { legs, isTentative, hasRead, change, obstacle }: LegState,
   now: Situation,
-): Pick<Directive, 'legs' | 'isTentative' | 'off' | 'halt' | 'obstacle'> | null {
+): Pick<Directive, 'legs' | 'isTentative' | 'isUnread' | 'off' | 'halt' | 'obstacle'> | null {
   if (legs === undefined) return null;
   const { nodes = [], growth } = change?.phase === 'halting' ? change : {};
   const halt = change && { id: change.id, nodes, growth };
   const directive = { legs, off: null, halt, obstacle, ...(isTentative && { isTentative }) };
   if (halt !== null || (legs !== null && legs.missing.length > 0)) return directive;
+  if (legs === null && !hasRead) return { ...directive, off: 'the log device has failed', isUnread: true };
   const off = legs === null ? 'the log device does not name each leg by an identity' : foreignOf(now);
   return { ...directive, off };
 }
@@ -174,6 +178,7 @@ function readRecord(draft: Draft, { record, nowMs }: Situation): void {
     for (const { id } of record.legs?.missing ?? [])
       if (has(draft.legs?.used ?? [], id)) setFlaps(draft, id, legFailed(flapsOf(draft, id), nowMs));
     draft.legs = record.legs;
+    draft.hasRead = true;
   } else if (record.substitute !== undefined) draft.legs ??= record.substitute;
   const completed = completedLegs(draft, record);
   draft.legs = completed ?? draft.legs;

@@ -204,14 +204,22 @@ export class LegFollower {
   }
 
   /**
-   * The other nodes follow no directives, so they have all legs. A table that lacks one must not join them.
+   * Checks a first table while no directive names legs. If the other nodes follow no directives, they have all legs,
+   * and a table that lacks one must not join them.
+   *
+   * @param isUnread see `Directive.isUnread`. Any leg that failover could have dropped may be stale then.
    */
-  async screen(): Promise<undefined> {
+  async screen(isUnread: boolean): Promise<undefined> {
     const { table: own } = this.#init;
     const table = await own.read({ identities: [], wasVerified: false }).catch(() => null);
-    if (table?.repeatsLeg === true) {
+    const mayBeStale =
+      isUnread && table?.whyUnsupported === null && table.legs.some(({ identity }) => identity !== null);
+    if (table !== null && (mayBeStale || table.repeatsLeg)) {
+      const why = mayBeStale
+        ? 'its log device has failed, and no node knows which legs are stale. Repair that device'
+        : 'it lacks a leg that the other nodes use';
       this.isRefused = (await own.removeDuringResume().catch(() => null)) !== null;
-      this.#logError(`MIRROR ${nameOf(table)} MUST NOT START: it lacks a leg that the other nodes use`);
+      this.#logError(`MIRROR ${nameOf(table)} MUST NOT START: ${why}`);
     }
     this.isScreened = true;
   }

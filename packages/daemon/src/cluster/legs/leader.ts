@@ -84,7 +84,7 @@ export class LegLeader {
       isAbsent: presence === Presence.ABSENT,
       hasMarks: marks.count > 0,
     }));
-    // A directive without legs lets any table join, so none is given where legs may be recorded.
+    // A directive without legs lets any table in use go on, so none is given where legs may be recorded.
     const isLost = record.hasFailed && replica.image?.outage.isOutdated === false && !hadLegs;
     const lastKnown = replica.parameters.labelled === true ? (record.legs ?? undefined) : null;
     // Before this node has read the image as its writer, it may know an earlier epoch.

@@ -393,8 +393,10 @@ export class LegCoordinator {
   #isScreened(): boolean {
     const { mirror, state, isReturning } = this.#init.host.replica;
     const follower = this.#follower;
-    follower.isScreened ||= mirror === 'live' || isReturning || state?.nodes.size === 1;
-    if (!follower.isScreened && mirror === 'resuming') this.#tasks.run('admit', () => follower.screen());
+    const isUnread = this.directive?.isUnread === true && follower.state.followed === null;
+    follower.isScreened ||= mirror === 'live' || isReturning || (state?.nodes.size === 1 && !isUnread);
+    if (!follower.isScreened && mirror === 'resuming')
+      this.#tasks.run('admit', () => follower.screen(isUnread));
     return follower.isScreened;
   }
 

@@ -1,7 +1,7 @@
 import { POLL_MS, waitUntil } from '@dmlog/base';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
 import { keyOf, sharedOf, UNREADABLE_LOG } from '@dmlog/legs/internal';
-import { isCleanIn, type LogParameters, readImageRecord } from '@dmlog/log';
+import { isCleanIn, judgeHeader, type LogParameters, readHeader, readImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, distrustReason, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { stopStart } from '../../failover/block-stale-start.js';
@@ -55,10 +55,10 @@ export function judgeFounder(
     }
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
     if (!isFounding) return found;
-    const subject = await (standby === null
+    const judged = await (standby === null
       ? refuseUnproven(found, coordinator)
       : standby.judge(isRead ? image : null, found));
-    if (!isRead && subject === null) return refuseUnread(founder);
+    const subject = isRead ? judged : (judged ?? (await refuseUnread(founder)));
     const doubt = subject?.doubt;
     const isLabelled = replica.parameters.labelled === true;
     if (
@@ -121,6 +121,9 @@ async function judgeReconnect(
   // The table of a degraded mirror is replaced if it has other legs than the record.
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;
   const subject = await check();
+  // The first start was interrupted. Without a record no leg could ever be dropped.
+  const isBlank = judgeHeader(readHeader(image)).kind === 'blank';
+  if (isBlank && subject !== null && (await hasFailover())) return withoutPulled(subject, coordinator);
   return distrustReason(image, parameters, subject) === null ? null : subject;
 }
 
@@ -132,19 +135,40 @@ async function refuseUnread(founder: Founder): Promise<ImageSubject | null> {
   return { legs: [], doubt: { reason: UNREADABLE_LOG, copies: false, rightFirst: null } };
 }
 
-/** A disk that was pulled before any record named it would never be found again. */
+/** The numbers of disks that were pulled before any record named them. They would never be found again. */
+async function unnamedPulled(
+  { devices = [] }: ImageSubject,
+  coordinator: LegCoordinator | null,
+): Promise<string[]> {
+  const pulled: string[] = [];
+  for (const { identity, deviceNumber } of devices) {
+    const number = deviceNumber ?? '';
+    if (identity === null && (await coordinator?.devices.search.look(number).catch(() => null)) === null)
+      pulled.push(number);
+  }
+  return pulled;
+}
+
 async function refusePulled(
   subject: ImageSubject | null,
   coordinator: LegCoordinator | null,
 ): Promise<ImageSubject | null> {
-  if (subject === null || coordinator === null) return subject;
-  for (const { identity, deviceNumber } of subject.devices ?? []) {
-    if (identity !== null || (await coordinator.devices.search.look(deviceNumber ?? '').catch(() => null)))
-      continue;
-    const reason = `the disk of leg ${deviceNumber} was pulled: bring it back, and start the mirror again`;
-    return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
-  }
-  return subject;
+  if (subject === null) return null;
+  const [pulled] = await unnamedPulled(subject, coordinator);
+  if (pulled === undefined) return subject;
+  const reason = `the disk of leg ${pulled} was pulled: bring it back, and start the mirror again`;
+  return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+}
+
+/** A table in use cannot be refused, so its new log begins without such disks. Null: the first leg is one of them. */
+async function withoutPulled(
+  subject: ImageSubject,
+  coordinator: LegCoordinator | null,
+): Promise<ImageSubject | null> {
+  const pulled = await unnamedPulled(subject, coordinator);
+  const devices = subject.devices?.filter(({ deviceNumber }) => !pulled.includes(deviceNumber ?? '')) ?? [];
+  if (devices[0] !== subject.devices?.[0]) return null;
+  return { ...subject, devices, legs: devices.map(({ identity }) => identity) };
 }
 
 /**
