@@ -56,13 +56,13 @@ async function boot({ on = device, legs = [0, 1], mode = '', holdsWrites = true,
 }
 
 describe('a log device that fails', () => {
-  it('is noted before the FLUSH is answered, and leaves the table without a copy', async () => {
+  it('is noted before the FLUSH is answered, and leaves the table', async () => {
     const { machine, write, exchanged, status } = await boot({ mode: 'nosync' });
     device.failWrites = true;
     expect(await write()).toBe(0);
     expect(readdirSync(stateDir)).toEqual([expect.stringMatching(/\.json$/)]);
     await exchanged();
-    expect(machine.line).toContain('core 1024 nosync 2 4008:0 0 4008:16 64 1 handle_errors');
+    expect(machine.line).toContain('core 1024 2 4008:0 0 4008:16 64 1 handle_errors');
     expect(status()?.failedLog).toMatchObject({ device: '/dev/log' });
   });
 

@@ -12,8 +12,10 @@ import {
 import { describes } from './failover/record.js';
 import { staleReason } from './messages.js';
 
+type StaleFirst = Required<Omit<ImageDoubt, 'awaitsLog'>>;
+
 export type StartPlan =
-  | { readonly kind: 'refuse'; readonly doubt: Required<ImageDoubt> }
+  | { readonly kind: 'refuse'; readonly doubt: StaleFirst }
   /** The legs must be on stable media before the first write. */
   | { readonly kind: 'begin'; readonly legs: RecordedLegs };
 
@@ -39,7 +41,7 @@ export function doubtStaleFirst(
   devices: Required<ImageSubject>['devices'],
   order: LegOrder,
   record: RecordedLegs | null,
-): Required<ImageDoubt> {
+): StaleFirst {
   return {
     reason: staleReason(devices, order),
     copies: false,

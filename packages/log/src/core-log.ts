@@ -146,6 +146,12 @@ export class CoreLog implements DirtyLog {
     this.#setInSync(region, effects);
   }
 
+  /** For a core log whose first RESUME is not answered yet: the daemon knows that the legs are equal. */
+  setAllInSync(): void {
+    this.inSync.fill(true);
+    this.clean.fill(true);
+  }
+
   /** A copy has failed, and the kernel does not report that. It gets no region before the next RESUME. */
   copyFailed(): void {
     this.#work.lease = -1;

@@ -405,7 +405,7 @@ export class DiskLog extends CoreLog {
     }
     this.becomeLive();
     if (errno !== 0) {
-      adoptUnreadable(core);
+      adoptUnreadable(core, subject);
       core.doubts.deviceStatus = 'D';
     }
     this.commit();

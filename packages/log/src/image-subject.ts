@@ -23,6 +23,8 @@ export interface ImageDoubt {
    * Null: no leg may be first.
    */
   readonly rightFirst?: number | null;
+  /** The mirror is in use, and only its unreadable log knows the legs. The daemon reads again, and tells the log nothing. */
+  readonly awaitsLog?: true;
   /** With `rightFirst`: all legs of the table but the first have all data. */
   readonly areOthersComplete?: boolean;
   /** Present if the record calls the first leg stale: its complete legs that the table lacks. */

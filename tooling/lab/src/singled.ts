@@ -35,6 +35,7 @@ export interface DaemonStatus {
 export interface SingledOptions {
   /** More command line arguments: `['--lazy-clear-ms', '0']`. */
   readonly args?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
   /**
    * Faults, as `faulty-singled` understands them: another program is started then, built from the same parts.
    */
@@ -56,6 +57,6 @@ export async function startSingled(machine: Machine, options: SingledOptions = {
   return startDaemon(
     machine,
     { ...program, startedInstead: FAULTY },
-    { ...rest, env: { DMLOG_FAULTS: JSON.stringify(faults) } },
+    { ...rest, env: { ...rest.env, DMLOG_FAULTS: JSON.stringify(faults) } },
   );
 }

@@ -38,7 +38,6 @@ it('a mirror goes on without its log device, never believes the outdated log, an
   await first.kill('log');
   const writer = await first.write(writers);
   await first.logBecomes('core');
-  expect((await first.machine.run('dmsetup table m')).stdout).toContain('core 1024 nosync');
   await first.kill('a');
   await first.becomes('b m-missing');
   await writer.more(100);

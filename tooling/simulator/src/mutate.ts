@@ -121,7 +121,7 @@ export const UNSHARED_PULLS: Mutation = {
 
 export const UNFINISHED_CORE_DROP = change(
   'daemon/src/local-failover/table-starts.ts',
-  'mirror.facts.wasWhole && start === null ?',
+  'isWhole && start === null ?',
   'false ?',
 );
 
@@ -197,3 +197,22 @@ export const FOUNDER_KNOWS_NO_LOSS = change(
   'lost.length > 0',
   'false',
 );
+
+/** As `given`: the resync of a core log ends without a wait for pending fsyncs. That wait changes the course of a run. */
+export const UNCOUNTED_CORE_WRITES = change(
+  'daemon/src/local-failover/served-legs.ts',
+  '() => this.#legCounters()',
+  'undefined',
+);
+
+/** As `given`: the sync count of a restored core log waits for no check, and its table is not doubted. */
+export const UNCHECKED_CORE_RESTART: readonly Mutation[] = [
+  UNCOUNTED_CORE_WRITES,
+  change('daemon/src/local-failover/served-legs.ts', ' || this.facts.quietEvents !== null', ''),
+  change(
+    'daemon/src/local-failover/leg-status-watch.ts',
+    'CORE_START_MS_MAX = 5000',
+    'CORE_START_MS_MAX = 200',
+  ),
+  change('daemon/src/logs/restore.ts', 'this.#reloaded.has(uuid)', 'false'),
+];

@@ -1,7 +1,8 @@
 /** Waits for the writes and fsyncs that a mirror has under way (rule: earlier writes before the check). */
 
 import { sleep, withTimeout } from '@dmlog/base';
-import { DeviceError } from '@dmlog/block-device';
+import { DeviceError, type SystemRoots } from '@dmlog/block-device';
+import { mapperHoldersOf, SYSTEM_ROOTS, writeCountOf, writesInFlightOf } from '@dmlog/block-device/internal';
 
 /** The kernel's counts of one device's writes. Reading them waits for no disk. */
 export interface WriteCounter {
@@ -17,6 +18,20 @@ export interface WriteCounters {
   readonly legs: readonly WriteCounter[];
 }
 
+/** The counters of these legs, and of the devices that hold them. Never rejects. */
+export async function writeCountersOf(
+  legs: readonly string[],
+  roots: SystemRoots = SYSTEM_ROOTS,
+): Promise<WriteCounters> {
+  const counterOf = (deviceNumber: string): WriteCounter => ({
+    deviceNumber,
+    inFlight: () => writesInFlightOf(deviceNumber, roots),
+    ended: () => writeCountOf(deviceNumber, roots),
+  });
+  const holders = await Promise.all(legs.map((leg) => mapperHoldersOf(leg, roots).catch(() => [])));
+  return { mirrors: [...new Set(holders.flat())].map(counterOf), legs: legs.map(counterOf) };
+}
+
 /** A mirror may never be idle: it is busy, or holds writes for its log. The legs decide after this time. */
 const MIRROR_MS_MAX = 1000;
 const LEGS_MS_MAX = 30_000;
@@ -24,6 +39,37 @@ const WORKER_MS_MAX = 200;
 /** The kernel counts writes, but does not name them. A busy leg must end its whole queue so many times. */
 const QUEUE_ROUNDS = 16;
 const PAUSE_MS_MAX = 32;
+
+/** False: the time is over. */
+async function poll(
+  isDone: () => Promise<boolean>,
+  msMax: number,
+  isWanted: () => boolean,
+): Promise<boolean> {
+  const endMs = performance.now() + msMax;
+  for (let pauseMs = 1; isWanted() && !(await isDone()); pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    if (performance.now() >= endMs) return false;
+    await sleep(pauseMs, { ref: false });
+  }
+  return true;
+}
+
+/** Waits until the device is idle, or has ended `rounds` times the writes that it has now. False: the time is over. */
+async function endsQueue(
+  device: WriteCounter,
+  rounds: number,
+  msMax: number,
+  isWanted: () => boolean,
+): Promise<boolean> {
+  const queued = await device.inFlight();
+  if (queued === 0) return true;
+  const enough = (await device.ended()) + rounds * queued;
+  return poll(
+    async () => (await device.inFlight()) === 0 || (await device.ended()) >= enough,
+    msMax,
+    isWanted,
+  );
+}
 
 /**
  * Resolves when the writes that began before this call have ended on all legs, or `isWanted` says no.
@@ -34,22 +80,10 @@ export async function awaitEarlierWrites(
   { mirrors, legs }: WriteCounters,
   isWanted: () => boolean,
 ): Promise<void> {
-  const poll = async (isDone: () => Promise<boolean>, msMax: number): Promise<boolean> => {
-    const endMs = performance.now() + msMax;
-    for (let pauseMs = 1; isWanted() && !(await isDone()); pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      if (performance.now() >= endMs) return false;
-      await sleep(pauseMs, { ref: false });
-    }
-    return true;
-  };
   const becomesIdle = (mirror: WriteCounter): Promise<boolean> =>
-    poll(async () => (await mirror.inFlight()) === 0, MIRROR_MS_MAX);
+    poll(async () => (await mirror.inFlight()) === 0, MIRROR_MS_MAX, isWanted);
   const drain = async (leg: WriteCounter): Promise<void> => {
-    const queued = await leg.inFlight();
-    if (queued === 0) return;
-    const enough = (await leg.ended()) + QUEUE_ROUNDS * queued;
-    if (await poll(async () => (await leg.inFlight()) === 0 || (await leg.ended()) >= enough, LEGS_MS_MAX))
-      return;
+    if (await endsQueue(leg, QUEUE_ROUNDS, LEGS_MS_MAX, isWanted)) return;
     const message = `leg ${leg.deviceNumber} has had writes under way for ${LEGS_MS_MAX / 1000} s`;
     throw new DeviceError('ERR_LEG_FLUSH', leg.deviceNumber, message);
   };
@@ -67,4 +101,21 @@ export async function awaitLegWrites(find: () => Promise<WriteCounters | null> |
     awaitEarlierWrites({ mirrors: [], legs: (await find())?.legs ?? [] }, () => isWanted);
   await withTimeout(wait(), WORKER_MS_MAX).catch(() => {});
   isWanted = false;
+}
+
+/**
+ * For a request that waits for the daemon: whether the mirror's worker may have sent it while it holds a failed write or
+ * fsync. Such a mirror neither becomes idle nor ends all that it has. Watches for `msMax` at most, and never rejects.
+ */
+export async function mayHoldWrite(
+  find: () => Promise<WriteCounters | null> | undefined,
+  msMax: number,
+): Promise<boolean> {
+  const watch = async (): Promise<boolean> => {
+    const mirrors = (await find())?.mirrors ?? [];
+    return (await Promise.all(mirrors.map((mirror) => endsQueue(mirror, 1, msMax, () => true)))).includes(
+      false,
+    );
+  };
+  return (await withTimeout(watch(), msMax).catch(() => true)) ?? true;
 }

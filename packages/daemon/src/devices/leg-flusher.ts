@@ -20,12 +20,10 @@ import {
   siblingsOf,
   surveyLegs,
   syncDescriptor,
-  writeCountOf,
-  writesInFlightOf,
 } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { uuidsOf } from '@dmlog/device-mapper/internal';
-import type { WriteCounter, WriteCounters } from './earlier-writes.js';
+import { type WriteCounters, writeCountersOf } from './earlier-writes.js';
 import type { MapperControl, MapperDevice } from './mapper-control.js';
 import { hasFailedLeg, hidesFailures } from './mirror-events.js';
 
@@ -158,15 +156,9 @@ export class LegFlusher {
   /** Both lists are empty while no mirror holds the log device. */
   async writeCounters(): Promise<WriteCounters> {
     const roots = this.#roots;
-    const counterOf = (deviceNumber: string): WriteCounter => ({
-      deviceNumber,
-      inFlight: () => writesInFlightOf(deviceNumber, roots),
-      ended: () => writeCountOf(deviceNumber, roots),
-    });
     // A device can leave sysfs at any moment. Nothing is written to it afterwards.
     const legs = await siblingsOf(this.#logDevice, roots, { skipsPulled: true }).catch(() => []);
-    const holders = await Promise.all(legs.map((leg) => mapperHoldersOf(leg, roots).catch(() => [])));
-    return { mirrors: [...new Set(holders.flat())].map(counterOf), legs: legs.map(counterOf) };
+    return writeCountersOf(legs, roots);
   }
 
   /** The legs of the live table whose log has this uuid. Null if they cannot be determined. */

@@ -30,6 +30,8 @@ interface StaleStart {
   readonly rightFirst: number | null;
   /** The caller searches for a complete leg that the table lacks. */
   readonly waits?: boolean;
+  /** If the mirror is in use, the caller waits for its log device, and logs that. */
+  readonly awaitsLog?: boolean;
   readonly isLabelled?: boolean;
 }
 
@@ -47,13 +49,14 @@ export interface DmsetupPair {
 export async function stopStart(
   dmsetup: DmsetupPair,
   logger: Logger,
-  { uuid, why, rightFirst, waits, isLabelled }: StaleStart,
+  { uuid, why, rightFirst, waits, awaitsLog, isLabelled }: StaleStart,
   leavesOpen = false,
 ): Promise<boolean> {
   try {
     const refused = await refuseStart(dmsetup, uuid, rightFirst);
     if (refused === null) return true;
     const { kind, again } = refused;
+    if (kind === 'in-use' && awaitsLog === true) return false;
     const name = mirrorNameOf(refused.name);
     const what =
       kind === 'removed'

@@ -160,29 +160,7 @@ export function linesWithLegs(
   return withMirrorLine(lines, uuid, (line) => withLegs(line, places, holdsWrites));
 }
 
-/** The device as it would be with this log in memory. */
-export function withLogInMemory(
-  device: LiveDevice,
-  uuid: string,
-  options: readonly string[] = [],
-): LiveDevice {
-  return { ...device, lines: withMirrorLine(device.lines, uuid, (line) => withLogOn(line, null, options)) };
-}
-
-/**
- * Takes a failed log device out of the table, as no later table or daemon could open it. The mirror gets a
- * core log. Equal legs are not copied. False if another process is changing the device.
- */
-export async function dropLogDevice(
-  run: Dmsetup,
-  device: LiveDevice,
-  mirror: { readonly uuid: string; readonly hasEqualLegs?: boolean },
-): Promise<boolean> {
-  const areEqual = (): boolean => mirror.hasEqualLegs === true;
-  if (areEqual()) {
-    if (!(await reloadDevice(run, withLogInMemory(device, mirror.uuid, ['nosync'])))) return false;
-    // A leg may have failed the last flush of the old table.
-    if (areEqual()) return true;
-  }
-  return reloadDevice(run, withLogInMemory(device, mirror.uuid));
+/** The device as it would be with this log in memory. No later table or daemon could open a failed log device. */
+export function withLogInMemory(device: LiveDevice, uuid: string): LiveDevice {
+  return { ...device, lines: withMirrorLine(device.lines, uuid, (line) => withLogOn(line, null)) };
 }

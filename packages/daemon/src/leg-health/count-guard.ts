@@ -1,7 +1,10 @@
 import { Errno } from '@dmlog/protocol';
-import { awaitLegWrites } from '../devices/earlier-writes.js';
+import { awaitLegWrites, mayHoldWrite } from '../devices/earlier-writes.js';
 import type { Legs } from '../devices/opened-store.js';
 import type { LateAnswers } from '../requests/served.js';
+
+/** A work queue raises the event of a failed leg (dm-raid1.c, fail_mirror). On a busy processor that takes time. */
+const EVENT_LAG_MS = 100;
 
 interface GuardedTable extends LateAnswers {
   readonly regionCount: number;
@@ -52,7 +55,10 @@ export class CountGuard {
   /** For a GET_SYNC_COUNT to a log that is in sync. True: it is answered from here. */
   takes(seq: number, port: number): boolean {
     const checking = this.#check();
-    void checking?.then((isChecked) => this.#answer(seq, port, isChecked));
+    void checking?.then(async (isChecked) => {
+      const isDue = isChecked && this.#mayMissEvent;
+      this.#answer(seq, port, isDue ? await this.#checkAgain() : isChecked);
+    });
     return checking !== null;
   }
 
@@ -61,6 +67,19 @@ export class CountGuard {
     const { check, writeCounters } = this.#table;
     if (!this.endsResync || writeCounters === undefined) return check();
     return awaitLegWrites(writeCounters).then(() => check() ?? true);
+  }
+
+  /** Before its first count, the kernel has written nothing to a table that begins in sync. */
+  get #mayMissEvent(): boolean {
+    const { awaitsFullCount, mayHaveFailedLeg } = this.#table;
+    return (this.#hasResynced || !awaitsFullCount()) && !mayHaveFailedLeg();
+  }
+
+  /** The request may have overtaken the event of the failure that caused it. */
+  async #checkAgain(): Promise<boolean> {
+    const { check, writeCounters } = this.#table;
+    const isInDoubt = writeCounters !== undefined && (await mayHoldWrite(writeCounters, EVENT_LAG_MS));
+    return (isInDoubt ? check() : null) ?? true;
   }
 
   #answer(seq: number, port: number, isChecked: boolean): void {

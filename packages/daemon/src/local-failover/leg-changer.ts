@@ -1,4 +1,4 @@
-import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
+import { type Dmsetup, type LiveDevice, reloadDevice } from '@dmlog/device-mapper';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
   canSpare,
@@ -31,18 +31,12 @@ import { LegMachine } from '../failover/leg-machine.js';
 import { failingLegs } from '../failover/leg-probe.js';
 import { byLabels, type LegSearch } from '../failover/leg-search.js';
 import { logAdded, logDropped } from '../failover/messages.js';
-import {
-  dropLogDevice,
-  readLegHealth,
-  reloadWithLegs,
-  waitsWithMissingLeg,
-  withLogInMemory,
-} from '../failover/tables.js';
+import { readLegHealth, reloadWithLegs, waitsWithMissingLeg, withLogInMemory } from '../failover/tables.js';
 import { AbandonedTable } from './abandoned-table.js';
 import { planCompleteFirst, withUnreadLast } from './first-leg-order.js';
 import { LegReturns } from './leg-returns.js';
 import { failsTest, flushLeg } from './probe-legs.js';
-import type { WatchedMirror } from './watched-mirror.js';
+import { lacksDevice, type WatchedMirror } from './watched-mirror.js';
 
 /** The delay after a reload that failed. */
 export const RETRY_MS = 2000;
@@ -274,7 +268,9 @@ export class LegChanger {
     if (legs === null) onNoFailure?.();
     if (legs === null && mirror.hasDroppedLog !== true) return null;
     const reload = () =>
-      legs === null ? dropLogDevice(run, device, mirror) : reloadWithLegs(run, device, mirror.uuid, legs);
+      legs === null
+        ? reloadDevice(run, withLogInMemory(device, mirror.uuid))
+        : reloadWithLegs(run, device, mirror.uuid, legs);
     return (await this.#withLock(mirror, reload)) ? null : BUSY_MS;
   }
 
@@ -295,7 +291,8 @@ export class LegChanger {
   async #mayHaveAbandoned(recorded: RecordedLegs): Promise<boolean> {
     const { run, search } = this.#parts;
     const { uuid, hasWaitingTable } = this.#watch.mirror;
-    if (missingLegs(recorded).length === 0) return this.abandoned.isPending;
+    if (missingLegs(recorded).length === 0)
+      return this.abandoned.isPending || (hasWaitingTable === true && lacksDevice(this.#watch.mirror));
     if (!this.abandoned.isRuledOut) return true;
     return hasWaitingTable === true && waitsWithMissingLeg(run, uuid, recorded, search.look);
   }

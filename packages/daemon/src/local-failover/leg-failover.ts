@@ -1,5 +1,5 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { failedInTable, hasSameDevices, missingLegs, recordOfDrop } from '@dmlog/legs/internal';
+import { failedInTable, hasSameDevices, recordOfDrop } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { concurrentDmsetup, serialDmsetup } from '../devices/dmsetup.js';
@@ -13,7 +13,7 @@ import { deviceOf, readLegHealth } from '../failover/tables.js';
 import type { ChangerParts } from './leg-changer.js';
 import { LegWatch } from './leg-watch.js';
 import { TableStarts } from './table-starts.js';
-import type { WatchedMirror } from './watched-mirror.js';
+import { lacksDevice, type WatchedMirror } from './watched-mirror.js';
 
 interface FailoverParts extends Pick<ChangerParts, 'findLive'> {
   /**
@@ -30,8 +30,9 @@ interface FailoverParts extends Pick<ChangerParts, 'findLive'> {
  */
 export class LegFailover {
   readonly starts: TableStarts;
+  /** See `FailoverParts`. */
+  readonly duringResume: DmsetupPair;
   readonly #parts: ChangerParts;
-  readonly #duringResume: DmsetupPair;
   readonly #logger: Logger;
   readonly #watches = new Map<string, LegWatch>();
   #isClosed = false;
@@ -43,7 +44,7 @@ export class LegFailover {
     { duringResume = { ask: run, act: run }, lock = NO_TABLE_LOCK, findLive }: FailoverParts = {},
   ) {
     this.#parts = { run, search, lock, findLive, logger };
-    this.#duringResume = duringResume;
+    this.duringResume = duringResume;
     this.#logger = logger;
     this.starts = new TableStarts({
       dmsetup: duringResume,
@@ -73,7 +74,7 @@ export class LegFailover {
    * write. So a further failure is recorded beside the reload. Never rejects.
    */
   async #recordDuringReload(mirror: WatchedMirror): Promise<void> {
-    const { ask } = this.#duringResume;
+    const { ask } = this.duringResume;
     try {
       const device = await deviceOf(ask, mirror.uuid);
       if (device === null || !hidesFailures(device.lines)) return;
@@ -93,7 +94,7 @@ export class LegFailover {
     if (mirror.facts.hasWrongFirst) return this.#watchOf(mirror).reorderSoon();
     if (mirror.recorded === null) return;
     this.#watches.get(mirror.uuid)?.follow(mirror);
-    if (missingLegs(mirror.recorded).length > 0) this.#watchOf(mirror).searchLater();
+    if (lacksDevice(mirror)) this.#watchOf(mirror).searchLater();
     if (mirror.hasDroppedLog === true) this.suspect(mirror);
   }
 
@@ -103,10 +104,10 @@ export class LegFailover {
    */
   async askLiveLog(uuid: string, onResumed: () => void): Promise<void> {
     try {
-      const device = await deviceOf(this.#duringResume.ask, uuid);
+      const device = await deviceOf(this.duringResume.ask, uuid);
       if (device === null || device.state === 'busy') return;
       onResumed();
-      await this.#duringResume.ask(['status', '--noflush', device.name]);
+      await this.duringResume.ask(['status', '--noflush', device.name]);
     } catch (error) {
       this.#logger.warn(
         { uuid, err: error },
@@ -117,7 +118,7 @@ export class LegFailover {
 
   /** Has the kernel ask the live table's log for its status, also during a RESUME. False: that has failed. */
   async askStatus(uuid: string): Promise<boolean> {
-    const { act } = this.#duringResume;
+    const { act } = this.duringResume;
     try {
       const device = await deviceOf(act, uuid);
       return device !== null && (await act(['status', '--noflush', device.name])).trim() !== '';

@@ -7,9 +7,12 @@ import { EVENT_CHECK_MS_MAX } from '../leg-health/event-poll.js';
 import { type Polled, TableEvents } from './table-events.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
+/** A core log finds its legs, and so its events, by dmsetup. The kernel repeats a request after 15 s. */
+const CORE_START_MS_MAX = 5000;
+
 interface LegStatusWatchInit {
   readonly mirror: Polled &
-    Pick<WatchedMirror, 'uuid' | 'recorded' | 'isInSync' | 'memory' | 'acknowledgesFailed'>;
+    Pick<WatchedMirror, 'uuid' | 'recorded' | 'isInSync' | 'memory' | 'facts' | 'acknowledgesFailed'>;
   /** Null for a core log. */
   readonly disk: DiskLog | null;
   /** The kernel must not forget a failed leg before the next table, even if the leg cannot be dropped. */
@@ -35,13 +38,17 @@ export class LegStatusWatch {
 
   constructor(init: LegStatusWatchInit) {
     this.#init = init;
-    this.#events = new TableEvents(init.mirror);
+    this.#events = new TableEvents(init.mirror, init.disk === null ? init.mirror.facts : null);
     this.#areDue = init.isInherited;
   }
 
   /** An event has shown a failure, and the letters were not read since. */
   get hasFailedEvent(): boolean {
     return this.#events.hasFailed;
+  }
+
+  get eventReads(): Readonly<Pick<TableEvents, 'readCount' | 'lastQuietRead'>> {
+    return this.#events;
   }
 
   get showsFailure(): boolean {
@@ -54,8 +61,12 @@ export class LegStatusWatch {
 
   /** Resolves when {@link mayShowFailure} is up to date, or after a short time. Null: events are not watched. */
   check(): Promise<unknown> | null {
-    if (this.#areDue && this.#starting !== null) return withTimeout(this.#starting, EVENT_CHECK_MS_MAX);
-    return this.#events.isPolling ? this.#events.checkNow() : null;
+    const { disk, mirror } = this.#init;
+    if (this.#areDue && this.#starting !== null)
+      return withTimeout(this.#starting, disk === null ? CORE_START_MS_MAX : EVENT_CHECK_MS_MAX);
+    if (this.#events.isPolling) return this.#events.checkNow();
+    // A restored core log may not know yet that its table is the live one.
+    return this.#areDue && disk === null && mirror.isLive ? Promise.resolve() : null;
   }
 
   /** A leg of a table with several legs has failed, and the letters will be read. */
@@ -112,7 +123,9 @@ export class LegStatusWatch {
     const isLeftOver = hasLostWrites || (recorded !== null && isCopying(recorded) && mirror.isInSync);
     if (!mirror.isLive) return;
     const isSuspect = mirror.memory != null || isLeftOver || isAmbiguous || this.#events.hasFailed;
-    this.#areDue &&= hasFailover() ? isSuspect : hasLostWrites;
+    // A core log's letters are read after each restart. Without a new event its sync count does not wait for that.
+    const isRoutine = disk === null && !keepsLetters && this.#events.isQuiet;
+    this.#areDue &&= hasFailover() ? isSuspect && !isRoutine : hasLostWrites;
     if (isSuspect) mirror.failed();
   }
 }

@@ -1,4 +1,4 @@
-import { LEG_PROBE_MS, missingLegs } from '@dmlog/legs/internal';
+import { LEG_PROBE_MS } from '@dmlog/legs/internal';
 import { logFailedChange } from '../failover/messages.js';
 import { TaskRunner } from '../failover/task-runner.js';
 import {
@@ -9,7 +9,7 @@ import {
   type RetryMs,
   type Suspicion,
 } from './leg-changer.js';
-import type { WatchedMirror } from './watched-mirror.js';
+import { lacksDevice, type WatchedMirror } from './watched-mirror.js';
 
 /**
  * Decides when the {@link LegChanger} of one local mirror runs, through all its tables: at once after a failure, and
@@ -101,6 +101,6 @@ export class LegWatch implements Suspicion {
     if (this.isSuspect) return this.change();
     if (facts.hasWrongFirst && isLive) return this.#tasks.tickAfter(RETRY_MS);
     if (recorded === null) return;
-    if (missingLegs(recorded).length > 0 || (this.#changer.abandoned.isPending && isLive)) this.searchLater();
+    if (lacksDevice(this.mirror) || (this.#changer.abandoned.isPending && isLive)) this.searchLater();
   }
 }

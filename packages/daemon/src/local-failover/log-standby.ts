@@ -1,14 +1,16 @@
 import { randomInt } from 'node:crypto';
 import { retry } from '@dmlog/base';
-import { subjectOf } from '@dmlog/block-device/internal';
+import { LostWritesError, subjectOf } from '@dmlog/block-device/internal';
 import { LOG_IN_MEMORY, logAdvice } from '@dmlog/control/internal';
-import { judgeLocalImage, planStart } from '@dmlog/legs/internal';
+import { judgeLocalImage, missingLegs, planStart, recordOfDrop } from '@dmlog/legs/internal';
 import { type DiskLog, type RecordedLegs, readImageRecord } from '@dmlog/log';
-import { type ImageRenewal, type ImageSubject, recordFault } from '@dmlog/log/internal';
+import { type ImageDoubt, type ImageRenewal, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import type { Legs } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
+import { hasLeftEqual } from './equal-legs.js';
 import type { MemoryLegs } from './memory-legs.js';
+import { doubtDeadFirst } from './probe-legs.js';
 
 export interface LogStandbyInit {
   readonly uuid: string;
@@ -26,6 +28,11 @@ export interface LogStandbyInit {
   /** The mirror needs a table without the log device. */
   readonly onDropped: () => void;
   readonly logger: Logger;
+}
+
+interface Inherited {
+  readonly before: RecordedLegs | null;
+  readonly isInSync: boolean;
 }
 
 /**
@@ -123,13 +130,16 @@ export class LogStandby {
     return null;
   }
 
-  async #begin(before: RecordedLegs | null, subject: ImageSubject, isRead: boolean): Promise<ImageSubject> {
-    const { disk, memory, isOpen } = this.#init;
-    const isInSync =
-      isRead &&
-      (disk.parameters.syncMode === 'nosync' || (before !== null && (await this.#inherits(subject))));
+  async #begin(known: RecordedLegs | null, subject: ImageSubject, isRead: boolean): Promise<ImageSubject> {
+    const { memory, isOpen } = this.#init;
+    const { before, isInSync } = isRead
+      ? await this.#inherit(known, subject)
+      : { before: known, isInSync: false };
     const plan = planStart(before, subject, isInSync);
-    if (plan.kind === 'refuse') return { ...subject, doubt: plan.doubt };
+    if (plan.kind === 'refuse') return this.#refuse(before, subject, plan.doubt);
+    // The new log would call the working legs stale.
+    const dead = isInSync || subject.hidesFailures === true ? null : await doubtDeadFirst(before, subject);
+    if (dead?.rightFirst != null) return this.#refuse(before, subject, dead);
     await retry(() => memory.record(plan.legs, this.#device), isOpen);
     if (!isRead) {
       this.#dropDevice(null);
@@ -139,23 +149,33 @@ export class LogStandby {
     return { ...subject, renewal: this.#renewal };
   }
 
-  /** Whether the previous table left the same legs equal, and their caches are flushed. */
-  async #inherits({ devices = [] }: ImageSubject): Promise<boolean> {
+  /** The next table may find neither a readable log nor the previous table's legs. */
+  async #refuse(
+    before: RecordedLegs | null,
+    subject: ImageSubject,
+    doubt: ImageDoubt,
+  ): Promise<ImageSubject> {
+    const { memory } = this.#init;
+    if (before !== null && before !== memory.saved) await memory.record(before, this.#device);
+    return { ...subject, doubt };
+  }
+
+  /**
+   * Flushes the legs if the previous table has left them equal, so that the new log can begin in sync. A leg that
+   * fails this flush has lost its cache, and says so only once.
+   */
+  async #inherit(before: RecordedLegs | null, subject: ImageSubject): Promise<Inherited> {
     const { disk, legs } = this.#init;
     const previous = this.#init.previous();
-    if (previous?.parameters.targetSectors !== disk.parameters.targetSectors) return false;
-    const { inSyncCount, regionCount, needsTable } = previous.log.summary();
-    const had = previous.recordedLegs?.devices ?? [];
-    const areSame =
-      had.length === devices.length &&
-      had.every(
-        ({ deviceNumber, offsetSectors, staleSince }, i) =>
-          staleSince === null &&
-          deviceNumber === devices[i]?.deviceNumber &&
-          offsetSectors === devices[i].offsetSectors,
-      );
-    if (!areSame || inSyncCount < regionCount || needsTable != null) return false;
-    return new Promise((resolve) => legs.flush((error) => resolve(error === null)));
+    if (disk.parameters.syncMode === 'nosync') return { before, isInSync: true };
+    // A missing leg lacks regions that no log has recorded.
+    const isWhole = before !== null && missingLegs(before).length === 0;
+    if (!isWhole || previous === null || !hasLeftEqual(previous, disk.parameters, subject))
+      return { before, isInSync: false };
+    const error = await new Promise<Error | null>((resolve) => legs.flush(resolve));
+    const dropped =
+      error instanceof LostWritesError ? recordOfDrop(before, error.legs, subject.now ?? 1) : null;
+    return { before: dropped ?? before, isInSync: error === null };
   }
 
   get #device(): string {

@@ -1,5 +1,5 @@
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
-import { decodeResync, missingLegs, ResyncMode, withFirstAlone, withStaleKept } from '@dmlog/legs/internal';
+import { missingLegs, withFirstAlone, withStaleKept } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -11,9 +11,11 @@ import {
 } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
+import { type WriteCounters, writeCountersOf } from '../devices/earlier-writes.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import type { LabelledLegs, Legs } from '../devices/opened-store.js';
 import type { LateAnswers, Served } from '../requests/served.js';
+import { hasLeftEqual } from './equal-legs.js';
 import { FailedLegs } from './failed-legs.js';
 import { HeldFailures, hasOneComplete } from './held-failures.js';
 import { LeavingLeg } from './leaving-leg.js';
@@ -96,17 +98,14 @@ export class ServedLegs implements WatchedMirror {
     this.survivors = this.#openSurvivors();
     this.leaving = this.#openLeaving();
     if (this.#hasUnseenLetters) disk?.ignoreClears();
-    const { mode } = decodeResync(this.#core?.resyncState ?? 0);
-    const forgetsFailed = labelled !== undefined || mode === ResyncMode.ON_DEMAND;
-    const wasFoundStopped = forgetsFailed && disk?.needsTable === 'lost-writes';
+    const wasFoundStopped = this.isManaged && disk?.needsTable === 'lost-writes';
     this.failures = new FailedLegs({ mirror: this, disk, held: this.#held, wasFoundStopped, ...init });
     const isFoundAgain = log.state === 'live' || log.state === 'suspended';
     this.#letters = new LegStatusWatch({
       mirror: this,
       disk,
       keepsLetters: this.hasDirectReads || labelled !== undefined,
-      // A core log is exempt: its letters are read after each restart, and its sync count would be one short meanwhile.
-      isInherited: isFoundAgain && (disk !== null || this.hasDirectReads),
+      isInherited: isFoundAgain && (disk !== null || this.hasDirectReads || this.facts.quietEvents !== null),
       hasFailover: () => this.failover !== null,
       checkHotWrites,
     });
@@ -117,7 +116,15 @@ export class ServedLegs implements WatchedMirror {
       wasFull,
       policy: () => this.#countPolicy,
       ...init,
+      writeCounters: init.writeCounters ?? (this.memory === null ? undefined : () => this.#legCounters()),
     });
+  }
+
+  /** A core log has no device from which sysfs would lead to the legs. */
+  #legCounters(): Promise<WriteCounters> {
+    const { devices = [], inTable = 0 } = this.recorded ?? {};
+    const numbers = devices.slice(0, inTable).flatMap(({ deviceNumber }) => deviceNumber ?? []);
+    return writeCountersOf(numbers);
   }
 
   #openSurvivors(): SurvivorCheck | null {
@@ -133,8 +140,7 @@ export class ServedLegs implements WatchedMirror {
       checkHotWrites: () => checkHotWrites?.(),
       failedLegs: () => this.failures.unsound,
       recordUnflushed: (deviceNumber) => this.failures.addUnflushed([deviceNumber]),
-      // The kernel resets them at a second full count.
-      mayLackLetters: () => this.syncCount.fullCounts > 1,
+      mayLackLetters: () => this.syncCount.mayHaveErasedLetters,
       // Without `handle_errors` the kernel may have written the failed leg alone.
       isChecked: () =>
         (labelled !== undefined || (this.failover !== null && !this.acknowledgesFailed)) &&
@@ -236,8 +242,10 @@ export class ServedLegs implements WatchedMirror {
     return this.#init.standby?.isDropped === true;
   }
 
-  get hasEqualLegs(): boolean {
-    return this.isInSync && !this.acknowledgesFailed && this.#disk?.needsTable === null;
+  inheritSync(subject: ImageSubject): void {
+    const previous = this.#init.previous();
+    const hasLostLog = previous?.device != null && previous.failedLog !== undefined;
+    if (hasLostLog && hasLeftEqual(previous, this.#init.log.parameters, subject)) this.#core?.setAllInSync();
   }
 
   /**

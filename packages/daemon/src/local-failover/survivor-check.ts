@@ -8,7 +8,7 @@ import { deviceOf, readLegHealth } from '../failover/tables.js';
 import { EndCheck } from '../leg-health/end-check.js';
 import type { LateAnswers } from '../requests/served.js';
 
-/** After this time no leg has passed the check. */
+/** After this time the check has no finding. */
 const CHECK_MS_MAX = 1000;
 
 /** Both must work while the mirror is being suspended. */
@@ -48,20 +48,20 @@ interface SurvivorCheckInit extends Pick<LateAnswers, 'reply' | 'whenServed'> {
 interface Finding {
   /** `major:minor` of the legs that show no failure. */
   readonly alive: readonly string[];
-  /** False: the device is being removed, and only flushes were checked. */
+  /** False: only flushes were checked, as when the device is being removed. */
   readonly hasLetters: boolean;
 }
-
-const NO_FINDING: Finding = { alive: [], hasLetters: false };
 
 /** Finds the legs of a local mirror that are complete when its table ends, and puts them on record. */
 export class SurvivorCheck {
   readonly #init: SurvivorCheckInit;
-  readonly #check: EndCheck<Finding>;
+  readonly #check: EndCheck<Finding | undefined>;
   #isVoid = false;
   /** An earlier daemon may have known which leg has lost writes. */
   readonly #wasLossInherited: boolean;
   #isOnlyUnread = false;
+  /** The legs that have passed the flush of the last check. Known even if the letters come too late. */
+  #flushed: string[] = [];
   /** The write of a core log's state file. A disk log itself waits for its record. */
   #saving: Promise<void> | 'failed' | null = null;
 
@@ -80,6 +80,15 @@ export class SurvivorCheck {
         return this.#saving instanceof Promise ? this.#saving : null;
       },
     });
+  }
+
+  /** See `Served.endCheck`. */
+  get outcome(): 'sure' | 'unsure' | null {
+    const { result } = this.#check;
+    if (result === null) return null;
+    return result.found?.hasLetters === true && this.areLettersReliable && this.#saving === null
+      ? 'sure'
+      : 'unsure';
   }
 
   /** A leg may lack writes, and no letter would show which. */
@@ -126,7 +135,9 @@ export class SurvivorCheck {
     const { result } = this.#check;
     if (result === null || legs === null) return;
     const failed = failedLegs();
-    const found = result.found ?? NO_FINDING;
+    // Without a finding the next table copies from the first leg. That is no safe choice if it has failed.
+    const hasFirstFailed = failed.includes(legs.devices[0]?.deviceNumber ?? '');
+    const found = result.found ?? { alive: hasFirstFailed ? this.#flushed : [], hasLetters: false };
     const alive = found.alive.filter((number) => !failed.includes(number));
     const table = legs.devices.slice(0, legs.inTable);
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
@@ -154,25 +165,26 @@ export class SurvivorCheck {
     }
   }
 
-  /** Never rejects. */
-  async #findAlive(complete: readonly RecordedLeg[]): Promise<Finding> {
+  /** Undefined: dmsetup has failed. Never rejects. */
+  async #findAlive(complete: readonly RecordedLeg[]): Promise<Finding | undefined> {
     const { uuid, disk, probe, checkHotWrites, recordUnflushed } = this.#init;
-    const flush = async (leg: RecordedLeg): Promise<string[]> => {
-      if (await passesFlush(leg, probe.flush)) return [leg.deviceNumber ?? ''];
+    const flushed: string[] = [];
+    this.#flushed = flushed;
+    const flush = async (leg: RecordedLeg): Promise<void> => {
+      if (await passesFlush(leg, probe.flush)) return void flushed.push(leg.deviceNumber ?? '');
       disk?.distrust(0, 0);
       recordUnflushed(leg.deviceNumber ?? '');
-      return [];
     };
     try {
       await checkHotWrites();
       const device = await deviceOf(probe.ask, uuid);
-      const flushed = (await Promise.all(complete.map(flush))).flat();
+      await Promise.all(complete.map(flush));
       if (device === null) return { alive: flushed, hasLetters: false };
       const seen = await readLegHealth(probe.ask, device, uuid);
       const alive = seen.flatMap(({ deviceNumber, health }) => (hasAllWrites(health) ? deviceNumber : []));
       return { alive, hasLetters: true };
     } catch {
-      return NO_FINDING;
+      return undefined;
     }
   }
 }

@@ -29,6 +29,8 @@ export class SyncCount {
   readonly #init: SyncCountInit;
   readonly #guard: CountGuard;
   #wasLastFull = false;
+  /** The number of event reads before the last of {@link fullCounts}, and before the one before it. */
+  #readsAtFull = { last: 0, before: 0 };
 
   constructor(init: SyncCountInit) {
     const { log, letters } = init;
@@ -47,6 +49,14 @@ export class SyncCount {
       },
       init.isInherited,
     );
+  }
+
+  /**
+   * The kernel may have erased the letters, at a second full count. A repeated request or two overlapping queries of
+   * the status look like such a count. But the worker asks again only after a failure, and both raise an event.
+   */
+  get mayHaveErasedLetters(): boolean {
+    return this.fullCounts > 1 && this.#init.letters.eventReads.lastQuietRead <= this.#readsAtFull.last;
   }
 
   /** The previous daemon has sent the kernel no full count after all. Call it once at most. */
@@ -69,13 +79,17 @@ export class SyncCount {
 
   /** STATUS_INFO has come, so the last count was for `dmsetup status`. */
   wasForStatus(): void {
-    if (this.#wasLastFull) this.fullCounts--;
+    if (!this.#wasLastFull) return;
+    this.fullCounts--;
+    this.#readsAtFull.last = this.#readsAtFull.before;
     this.#wasLastFull = false;
   }
 
   #record(count: number): void {
     this.#wasLastFull = count === this.#init.log.parameters.regionCount;
-    if (this.#wasLastFull) this.fullCounts++;
-    this.hasReportedFull ||= this.#wasLastFull;
+    if (!this.#wasLastFull) return;
+    this.fullCounts++;
+    this.hasReportedFull = true;
+    this.#readsAtFull = { last: this.#init.letters.eventReads.readCount, before: this.#readsAtFull.last };
   }
 }

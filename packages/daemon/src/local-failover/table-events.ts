@@ -1,6 +1,9 @@
 import type { MapperDevice } from '../devices/mapper-control.js';
 import { type EventCounts, isSyncEventDue, judgeEvents } from '../devices/mirror-events.js';
 import { EventPoll } from '../leg-health/event-poll.js';
+import type { TableFacts } from './table-facts.js';
+
+type KeptEvents = Pick<TableFacts, 'quietEvents' | 'recordQuietEvents'>;
 
 export interface Polled {
   readonly isLive: boolean;
@@ -15,6 +18,13 @@ export interface Polled {
 export class TableEvents {
   /** An event showed a failure. The owner resets this. */
   hasFailed = false;
+  /** Counts the reads of the events that have begun. */
+  readCount = 0;
+  /** {@link readCount} as of the last read before any event showed a failure. */
+  lastQuietRead = 0;
+  /** No event has shown a failure, and none has come since a previous daemon's last check. */
+  isQuiet = true;
+  readonly #kept: KeptEvents | null;
   readonly #mirror: Polled;
   readonly #poll: EventPoll;
   #read: (() => Promise<MapperDevice>) | null = null;
@@ -27,7 +37,9 @@ export class TableEvents {
   #maySyncEventFollow = false;
   #hadSeenAtLastPoll = false;
 
-  constructor(mirror: Polled) {
+  /** @param kept for a core log, which has no room for `EventCounts`. */
+  constructor(mirror: Polled, kept: KeptEvents | null = null) {
+    this.#kept = kept;
     this.#mirror = mirror;
     this.#poll = new EventPoll({
       hasEvents: () => this.isPolling,
@@ -71,18 +83,28 @@ export class TableEvents {
 
   /** Reads run one at a time, so that event counts are judged in order. */
   #readInTurn(): Promise<MapperDevice | null> {
-    this.#lastRead = this.#lastRead.then(() =>
-      this.isPolling ? (this.#read?.().catch(() => null) ?? null) : null,
-    );
+    this.#lastRead = this.#lastRead.then(() => {
+      this.readCount++;
+      return this.isPolling ? (this.#read?.().catch(() => null) ?? null) : null;
+    });
     return this.#lastRead;
   }
 
   #judge(device: MapperDevice): void {
     const { counts, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.mayKnowSync);
-    if (this.#seen[1] === 0) this.#maySyncEventFollow = this.#mirror.mayKnowSync;
+    if (this.#seen[1] === 0) {
+      this.#maySyncEventFollow = this.#mirror.mayKnowSync;
+      this.isQuiet = (((this.#kept?.quietEvents ?? device.events) - device.events) & 0xffff) === 0;
+    }
     this.#seen = counts;
-    this.hasFailed ||= hasFailed && !this.#maySyncEventFollow;
+    const isFailure = hasFailed && !this.#maySyncEventFollow;
+    this.hasFailed ||= isFailure;
+    this.isQuiet &&= !isFailure;
     this.#maySyncEventFollow &&= !hasFailed;
     if (hasFailed) this.#mirror.failed();
+    else if (this.isQuiet) {
+      this.lastQuietRead = this.readCount;
+      this.#kept?.recordQuietEvents(device.events);
+    }
   }
 }

@@ -13,6 +13,9 @@ const WAS_WHOLE = 0x200;
 const LOST_WRITES = 0x400;
 const STALE_FIRST = 0x800;
 const HELD = 0x1000;
+const HAS_EVENTS = 0x8000;
+const EVENTS_SHIFT = 16;
+const EVENTS = 0xffff_0000 | HAS_EVENTS;
 
 /** What a labelled table knows of the last table that took writes. */
 export interface FormerTable {
@@ -54,7 +57,7 @@ export class TableFacts {
 
   #record(word: number): void {
     this.#word = word;
-    this.#log?.setDaemonValues([word, 0]);
+    this.#log?.setDaemonValues([word >>> 0, 0]);
   }
 
   /** The index of the leg that has to be first instead of the table's first leg, or null. */
@@ -92,6 +95,15 @@ export class TableFacts {
     return (this.#word & LOST_WRITES) !== 0;
   }
 
+  /** The event count of this core log's device at the last check that showed no failure, modulo 2¹⁶. Null: unknown. */
+  get quietEvents(): number | null {
+    return (this.#word & HAS_EVENTS) === 0 ? null : this.#word >>> EVENTS_SHIFT;
+  }
+
+  recordQuietEvents(count: number): void {
+    this.#record((this.#word & ~EVENTS) | HAS_EVENTS | (count << EVENTS_SHIFT));
+  }
+
   recordLostWrites(): void {
     this.#record(this.#word | LOST_WRITES);
   }
@@ -111,7 +123,7 @@ export class TableFacts {
   }
 
   recordWhole(): void {
-    this.#record(WAS_WHOLE | (this.#word & LOST_WRITES));
+    this.#record(WAS_WHOLE | (this.#word & (LOST_WRITES | EVENTS)));
   }
 
   /**

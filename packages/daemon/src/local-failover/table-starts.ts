@@ -1,7 +1,7 @@
 import { retry } from '@dmlog/base';
 import { subjectOf } from '@dmlog/block-device/internal';
 import { isLvmUuid, mapperUuidOf, mirrorNameOf } from '@dmlog/device-mapper/internal';
-import { planStart, staleInTable } from '@dmlog/legs/internal';
+import { planStart, staleInTable, UNREADABLE_LOG } from '@dmlog/legs/internal';
 import { type DiskLog, type RecordedLegs, readImageRecord, type SyncMode } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, isCopying, wholeLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
@@ -48,6 +48,7 @@ export class TableStarts {
     const { doubt, devices = [] } = subject;
     const goesByRecord =
       doubt === null && isRead && !subject.renewal && disk.parameters.syncMode === 'default';
+    if (doubt?.reason === UNREADABLE_LOG) return this.#judgeUnread(mirror, disk, doubt);
     if (disk.hasLostState) {
       // This table may have begun long ago, and is replaced instead of removed.
       if (doubt?.rightFirst !== undefined) this.#demote(mirror, doubt);
@@ -74,6 +75,17 @@ export class TableStarts {
       return failed ?? doubt;
     }
     return doubt;
+  }
+
+  /**
+   * A new mirror is removed. A mirror in use waits for its log device: under a refused log the kernel would write the
+   * first leg alone, and the image would stay clean.
+   */
+  async #judgeUnread({ uuid }: WatchedMirror, disk: DiskLog, doubt: ImageDoubt): Promise<ImageDoubt> {
+    const { dmsetup, logger } = this.#init;
+    const start = { uuid, why: doubt.reason, rightFirst: null, awaitsLog: true };
+    const isRemoved = !disk.hasLostState && (await stopStart(dmsetup, logger, start, true));
+    return isRemoved ? doubt : { ...doubt, awaitsLog: true };
   }
 
   async #judgeFirst(mirror: WatchedMirror, disk: DiskLog, subject: ImageSubject): Promise<ImageDoubt | null> {
@@ -109,10 +121,16 @@ export class TableStarts {
       const subject = { ...subjectOf(found.legs, before), recordsResync };
       memory.identify(mirrorNameOf(found.name), subject.devices);
       const { saved } = memory;
-      const plan = planStart(start === 'sync' || saved?.stamp !== undefined ? null : saved, subject, isWhole);
+      if (start === 'default') mirror.inheritSync?.(subject);
+      const plan = planStart(
+        start === 'sync' || saved?.stamp !== undefined ? null : saved,
+        subject,
+        isWhole || (start !== null && mirror.isInSync),
+      );
       if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withholdResync?.();
       if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt);
-      const dead = start === 'default' ? await doubtDeadFirst(mirror.previousLegs ?? null, subject) : null;
+      const known = mirror.previousLegs ?? (saved?.failedLog === undefined ? null : saved);
+      const dead = start === 'default' ? await doubtDeadFirst(known, subject) : null;
       if (dead !== null) return this.#demote(mirror, dead);
       await retry(
         () => memory.record(plan.legs),
@@ -121,7 +139,8 @@ export class TableStarts {
       mirror.acknowledgesFailed = found.legs.some(({ holdsWrites }) => holdsWrites === false);
       this.#init.resumed(mirror);
       // A leg that became stale after its table was whole is being dropped. A table without it may be on its way.
-      const dropped = mirror.facts.wasWhole && start === null ? staleInTable(plan.legs) : [];
+      // A leg that is stale though its copy has ended may have failed the previous daemon's flush.
+      const dropped = isWhole && start === null ? staleInTable(plan.legs) : [];
       for (const deviceNumber of dropped) mirror.failures.add(deviceNumber);
       if (mirror.isInSync && dropped.length === 0) this.synced(mirror);
     } catch (error) {

@@ -1,4 +1,6 @@
+import { missingLegs } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import type { MemoryLegs } from './memory-legs.js';
 import type { TableFacts } from './table-facts.js';
@@ -46,12 +48,15 @@ export interface WatchedMirror {
   readonly memory?: MemoryLegs | null;
   /** The log device has failed, and the table still names it. */
   readonly hasDroppedLog?: boolean;
-  /** The legs are equal, but for writes that the kernel holds or has under way. Absent: unknown. */
-  readonly hasEqualLegs?: boolean;
   /** The table lacks `handle_errors`. The failover sets this for a core log. */
   acknowledgesFailed?: boolean;
   readonly failures: MirrorFailures;
   readonly facts: TableFacts;
+  /**
+   * During the first RESUME of a core log: puts all regions in sync, if the previous table has lost its log device and
+   * left these legs equal. A `nosync` in the table would be believed even if a leg failed after the load.
+   */
+  inheritSync?(subject: ImageSubject): void;
   /** Makes a core log hand out no resync work. */
   withholdResync?(): void;
   /**
@@ -62,3 +67,7 @@ export interface WatchedMirror {
   /** The legs' letters were read, and call for no other table. `hasDead`: one of them is `D`. */
   lettersRead?(hasDead: boolean): void;
 }
+
+/** The mirror goes on without a leg or without its log device, so the failover looks at it every few seconds. */
+export const lacksDevice = ({ recorded, memory }: WatchedMirror): boolean =>
+  recorded !== null && (missingLegs(recorded).length > 0 || memory?.saved?.failedLog !== undefined);

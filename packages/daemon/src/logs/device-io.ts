@@ -12,7 +12,7 @@ import type { LogStandby } from '../local-failover/log-standby.js';
 import { type ServedCounters, WRITTEN_AGAIN } from '../requests/served.js';
 import { checkImage } from './image-check.js';
 import type { InterruptedFlush } from './interrupted-flush.js';
-import type { LogDeviceRetry } from './log-device-retry.js';
+import { LogDeviceRetry } from './log-device-retry.js';
 
 /**
  * `missed`: the legs could not be flushed or checked, and nothing is lost by that. `lost`: a leg may have
@@ -45,8 +45,8 @@ export interface ImageRuns {
 export interface ImageRead {
   /** The log message for a log device that cannot be read. */
   readonly cannotRead: string;
-  /** Absent or null: the log gets the error. */
-  readonly retry?: LogDeviceRetry | null;
+  /** The read is repeated until it succeeds. Absent: the log gets the error. */
+  readonly waitsForDevice?: boolean;
   /** Called with the mirror before the image is read. */
   readonly onMirror?: (mirror: MapperDevice) => void;
   /** Returns the parameters of the log that the image must describe. Null: the legs are not checked. */
@@ -84,8 +84,8 @@ export interface DeviceIoInit {
   readonly interrupted?: InterruptedFlush | null;
   /** Takes over when the log device fails. Absent or null: the log gets the error. */
   readonly standby?: LogStandby | null;
-  /** Repeats failed writes, so that neither the standby nor the log gets their error. Absent or null: nothing does. */
-  readonly retry?: LogDeviceRetry | null;
+  /** Failed writes are repeated, so that neither the standby nor the log gets their error. */
+  readonly waitsForDevice?: boolean;
   readonly logger: Logger;
 }
 
@@ -103,6 +103,8 @@ export class DeviceIo {
   #flushes = 0;
   readonly #afterWrites: (() => void)[] = [];
   readonly #afterFlush: (() => void)[] = [];
+  /** Made when it is first needed. */
+  #retry: LogDeviceRetry | null = null;
   #closed = false;
   #writeFails = false;
   #legsFail = false;
@@ -123,6 +125,11 @@ export class DeviceIo {
 
   get isFlushing(): boolean {
     return this.#flushes > 0;
+  }
+
+  /** A read or write has failed, and is being repeated. */
+  get awaitsDevice(): boolean {
+    return this.#retry?.isFailing === true;
   }
 
   get interrupted(): InterruptedFlush | null {
@@ -155,7 +162,7 @@ export class DeviceIo {
   write(find: () => ImageRuns | null, done: (errno: number) => void): void {
     this.whenServing(() => {
       this.#writes++;
-      const { standby = null, retry = null } = this.#init;
+      const { standby = null, waitsForDevice = false } = this.#init;
       const end = (error: Error | null, isSettled = standby === null): void => {
         if (!isSettled && (error !== null || standby?.isRenewing))
           return void standby?.settle(error).then((left) => end(left, true));
@@ -173,8 +180,8 @@ export class DeviceIo {
       counters.writes++;
       for (let i = 0; i < found.runCount; i++) counters.bytesWritten += found.runs[2 * i + 1] as number;
       const { image, runs, runCount, marksInWrite } = found;
-      if (retry === null) store.writeRuns(image, runs, runCount, end, marksInWrite);
-      else retry.run((ended) => store.writeRuns(image, runs, runCount, ended, marksInWrite), end);
+      if (!waitsForDevice) store.writeRuns(image, runs, runCount, end, marksInWrite);
+      else this.#retries.run((ended) => store.writeRuns(image, runs, runCount, ended, marksInWrite), end);
     });
   }
 
@@ -190,7 +197,7 @@ export class DeviceIo {
    */
   read(
     image: Uint8Array,
-    { cannotRead, retry = null, onMirror, subjectOf, judge }: ImageRead,
+    { cannotRead, waitsForDevice = false, onMirror, subjectOf, judge }: ImageRead,
     done: (errno: number, subject: ImageSubject | null) => void,
   ): void {
     this.whenServing(() => {
@@ -198,7 +205,8 @@ export class DeviceIo {
       const end = (error: Error | null, subject: ImageSubject | null = null): void => {
         this.#reads--;
         if (this.#closed) return;
-        if (error !== null) this.#init.logger.error({ ...this.#about, err: error }, cannotRead);
+        const isLogged = error !== null && subject?.doubt?.awaitsLog !== true;
+        if (isLogged) this.#init.logger.error({ ...this.#about, err: error }, cannotRead);
         done(error === null ? 0 : Errno.EIO, subject);
       };
       const table = this.#init.table();
@@ -218,7 +226,7 @@ export class DeviceIo {
       };
       const readOnce = (ended: typeof onRead): void =>
         store.readImage(image, ended, table?.parameters?.targetSectors);
-      const read = (): void => (retry === null ? readOnce(onRead) : retry.run(readOnce, onRead));
+      const read = (): void => (waitsForDevice ? this.#retries.run(readOnce, onRead) : readOnce(onRead));
       if (onMirror === undefined || legs?.mirror === undefined) return read();
       legs.mirror((error, mirror) => {
         if (error === null && mirror !== null) onMirror(mirror);
@@ -373,6 +381,15 @@ export class DeviceIo {
       ? 'The mirror gets another table, and what is in doubt is copied'
       : `${afterLoss()}. The first leg of the table is copied to the others: where that is the one which failed, load a table that names another leg first`;
     logger.error({ uuid, err: failure }, `A LEG MAY HAVE LOST WRITES: ${errorText(failure)}. ${next}`);
+  }
+
+  get #retries(): LogDeviceRetry {
+    this.#retry ??= new LogDeviceRetry({
+      ...this.#about,
+      isOpen: () => !this.#closed,
+      logger: this.#init.logger,
+    });
+    return this.#retry;
   }
 
   get #about(): { uuid: string; device: string | null } {

@@ -141,6 +141,7 @@ export class LocalLogs implements LogKind {
         : new RecordGuard({
             store: opened.store,
             isInherited,
+            isUnharmed: () => log instanceof DiskLog && log.needsTable === null && !log.hasFailedFlush,
             kept: sharedRecord(this.#init.state, keyOf(name), 'record'),
             allocateBlock: () => this.#init.allocateImage(blockBytes),
             onFound: () => served.recordFound(),

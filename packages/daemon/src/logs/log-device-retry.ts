@@ -13,7 +13,7 @@ interface LogDeviceRetryInit {
 }
 
 /**
- * Retries the I/O of a log with `needs_log` until its device works (rule: an outdated log is never trusted). A
+ * Retries the I/O of a log that cannot do without its device (rule: an outdated log is never trusted). A
  * failed FLUSH would not do: the kernel still writes a lone leg, or a region that is out of sync.
  */
 export class LogDeviceRetry {

@@ -1,4 +1,5 @@
 import { parseJson, SECTOR_BYTES } from '@dmlog/base';
+import { readImageRecord, writeImageRecord } from '@dmlog/log';
 import { RECORD_OFFSET, stopTrackingLegs } from '@dmlog/log/internal';
 import * as z from 'zod';
 import type { ImageStore, LogDevices } from '../devices/opened-store.js';
@@ -12,6 +13,8 @@ interface RecordGuardInit {
   readonly store: ImageStore;
   /** The table was in use before this process. Otherwise its start decides about an image that cannot be read. */
   readonly isInherited: boolean;
+  /** The log has its runtime state, and has met no failure that the record would have to name. */
+  readonly isUnharmed: () => boolean;
   /** Has the image's first sector for the next daemon. Null: nothing is kept. */
   readonly kept: RuntimeRecord | null;
   /** Returns memory for one block of the device. */
@@ -76,20 +79,22 @@ export class RecordGuard implements ImageStore {
   }
 
   #findRecord(image: Uint8Array, done: Done): void {
-    const { store, kept, allocateBlock, onFound } = this.#init;
-    const putBack = (sector: Uint8Array): void => {
+    const { store, kept, allocateBlock, isUnharmed, onFound } = this.#init;
+    const putBack = (sector: Uint8Array, tracksLegs: boolean): void => {
       image.set(sector.subarray(RECORD_OFFSET, SECTOR_BYTES), RECORD_OFFSET);
-      // The log has begun without the record, and has not kept its promises.
-      stopTrackingLegs(image);
+      const record = tracksLegs ? readImageRecord(image) : null;
+      if (record === null) stopTrackingLegs(image);
+      else writeImageRecord(image, { ...record, hasSurvivors: false });
       this.#lacksRecord = false;
       setImmediate(onFound);
       done(null);
     };
     const found = parseJson(KeptSector, kept?.read() ?? '');
-    if (found !== null) return putBack(Buffer.from(found.sector, 'base64'));
+    if (found !== null) return putBack(Buffer.from(found.sector, 'base64'), isUnharmed());
     this.#block ??= allocateBlock();
     const block = this.#block;
-    store.readImage(block, (error) => (error === null ? putBack(block) : done(error)));
+    // The log serves requests without the record meanwhile, and so cannot keep its promises.
+    store.readImage(block, (error) => (error === null ? putBack(block, false) : done(error)));
   }
 
   #keep(image: Uint8Array): void {

@@ -35,6 +35,8 @@ export class LogRestorer {
   readonly #underWay = new Map<string, Promise<void>>();
   /** The files, by log name, of the previous daemon's logs that are not served, or not yet. */
   readonly #unserved = new Map<string, RuntimeFile>();
+  /** The uuids for which the previous daemon had several logs. */
+  readonly #reloaded = new Set<string>();
 
   constructor(init: LogRestorerInit) {
     this.#init = init;
@@ -61,7 +63,9 @@ export class LogRestorer {
    */
   async restoreAll(): Promise<void> {
     const files = this.#found();
+    const seen = new Set<string>();
     for (const file of files) {
+      (seen.has(file.identity.uuid) ? this.#reloaded : seen).add(file.identity.uuid);
       this.#unserved.set(keyOf(file.identity), file);
       this.#queued.set(keyOf(file.identity), file);
     }
@@ -197,7 +201,13 @@ export class LogRestorer {
       served.discard();
       return this.#warnNotUsed(file, 'no mirror holds its device any more');
     }
-    await served.restoreImage?.(opened?.holder);
+    const forget = (): void => {
+      logs.remove(name);
+      served.discard();
+      logger.info({ uuid }, 'log discarded: its table was replaced while no daemon ran');
+    };
+    const isInDoubt = this.#reloaded.has(uuid) && served.awaitProofOfTable?.(forget) === true;
+    if (!isInDoubt) await served.restoreImage?.(opened?.holder);
     logs.add(name, served)?.close();
     const { state, inSyncCount, regionCount, dirtyCount } = served.log.summary();
     logger.info(

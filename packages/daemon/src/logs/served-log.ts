@@ -7,13 +7,12 @@ import {
   type LogParameters,
   type RecordedLeg,
   type RecordedLegs,
-  ReplyKind,
 } from '@dmlog/log';
-import type { ImageSubject, SavedLegs } from '@dmlog/log/internal';
+import type { SavedLegs } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
-import { firstEvents, takeLegFailure } from '../devices/mirror-events.js';
+import { takeLegFailure } from '../devices/mirror-events.js';
 import type { ImageStore, Legs } from '../devices/opened-store.js';
 import { LocalWrites } from '../hot-extents/local-writes.js';
 import { DelayedEventCheck } from '../leg-health/delayed-event-check.js';
@@ -24,19 +23,18 @@ import { ServedLegs } from '../local-failover/served-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
-import { Unanswered } from '../requests/pending-requests.js';
 import { type LateReply, newServedCounters, type Served } from '../requests/served.js';
 import type { Copier, CopierParts } from '../resync/copier.js';
 import { LastCopy } from '../resync/last-copy.js';
 import { LocalResync } from '../resync/local-resync.js';
 import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
+import { isTableGone } from './gone-table.js';
+import { ImageStart } from './image-start.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
-import { LogDeviceRetry } from './log-device-retry.js';
 import { NameLookup } from './name-lookup.js';
 import { ReconnectedTable } from './reconnected-table.js';
-import { logStart, startJudgeOf } from './start-judge.js';
 import { WriteRetry } from './write-retry.js';
 
 /** Keeps a log's state for the next daemon. */
@@ -92,13 +90,11 @@ export class ServedLog implements Served, IoTable {
   readonly #start: LabelledStart | null;
   readonly #reconnect: ReconnectedTable | null;
   readonly #retry: WriteRetry | null;
-  readonly #deviceRetry: LogDeviceRetry | null;
+  readonly #imageStart: ImageStart | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
   readonly #kept: KeptLog | null;
   readonly #reply: LateReply;
-  /** Requests that came while the image was being read. */
-  readonly #unanswered: Unanswered;
   readonly #logger: Logger;
   readonly #lookup: NameLookup;
   /** The effects of steps outside of requests. A request brings its own. */
@@ -112,8 +108,6 @@ export class ServedLog implements Served, IoTable {
   readonly #drain: WriteDrain | null;
   readonly #lastCopy: LastCopy | null;
   readonly #otherTables: () => readonly Served[];
-  /** After a reconnect no RESUME waits for the record of legs. The queries before a write do. */
-  #isRecordDue = false;
   #closed = false;
 
   constructor(init: ServedLogInit) {
@@ -124,7 +118,6 @@ export class ServedLog implements Served, IoTable {
     this.legs = init.legs ?? null;
     this.#kept = init.kept ?? null;
     this.#reply = init.reply;
-    this.#unanswered = new Unanswered(init.again ?? (() => {}));
     this.#logger = init.logger;
     this.#lookup = new NameLookup(init.name.uuid, init.findName ?? (async () => null), init.logger);
     this.#onTableNeeded = init.onTableNeeded ?? (() => {});
@@ -234,14 +227,6 @@ export class ServedLog implements Served, IoTable {
         onTableNeeded: () => this.#onTableNeeded(this),
         ...serving,
       });
-    this.#deviceRetry = this.parameters.needsLog
-      ? new LogDeviceRetry({
-          uuid: this.uuid,
-          device: this.device,
-          isOpen: () => !this.#closed,
-          logger: init.logger,
-        })
-      : null;
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
       device: this.device,
@@ -257,10 +242,11 @@ export class ServedLog implements Served, IoTable {
       checkHotWrites: this.hot && init.checkHotWrites,
       interrupted: this.#disk && interruptedFlushOf(this.#disk, init.name.uuid),
       standby: this.#standby,
-      retry: this.#deviceRetry,
+      waitsForDevice: this.parameters.needsLog === true,
       logger: init.logger,
     });
     this.#events = this.#disk === null ? null : this.#watch(this.#disk);
+    this.#imageStart = this.#disk === null ? null : this.#openImageStart(this.#disk, init);
   }
 
   get parameters(): LogParameters {
@@ -303,7 +289,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get owes(): boolean {
-    return !this.#unanswered.isEmpty;
+    return this.#imageStart?.owes === true;
   }
 
   /** Other log types see every request. */
@@ -341,6 +327,20 @@ export class ServedLog implements Served, IoTable {
     return facts.hasWrongFirst ? facts.inherited : null;
   }
 
+  get hasHeldWrites(): boolean {
+    const { facts, acknowledgesFailed, labelled } = this.#mirrorLegs;
+    return (
+      facts.hasWrongFirst &&
+      !acknowledgesFailed &&
+      labelled === undefined &&
+      this.#disk?.hasLostState === false
+    );
+  }
+
+  get endCheck(): 'sure' | 'unsure' | null {
+    return this.#mirrorLegs.survivors?.outcome ?? null;
+  }
+
   get hasLostWrites(): boolean {
     return this.#mirrorLegs.facts.hasLostWrites;
   }
@@ -358,7 +358,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get awaitsLogDevice(): boolean {
-    return this.#deviceRetry?.isFailing === true;
+    return this.#io.awaitsDevice;
   }
 
   get failedLog(): SavedLegs['failedLog'] {
@@ -368,10 +368,7 @@ export class ServedLog implements Served, IoTable {
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (this.#reconnect?.takes(view, port, effects) === true) return;
-    if (this.#isRecordDue && routesWrite(view.type)) {
-      this.#unanswered.add(view.seq, port);
-      return effects.later();
-    }
+    if (this.#imageStart?.defers(view, port) === true) return effects.later();
     this.#drain?.observe(view);
     if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
     if (view.type === RequestType.RESUME) {
@@ -383,8 +380,7 @@ export class ServedLog implements Served, IoTable {
     else if (view.type === RequestType.SET_REGION_SYNC && this.#lastCopy?.defers(view, port, effects)) return;
     else if (view.type === RequestType.GET_RESYNC_WORK && this.#awaitsReload) return effects.pair(0, 0);
     this.log.request(view, port, effects);
-    if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
-      this.#unanswered.add(view.seq, port);
+    this.#imageStart?.served(view, port, effects);
     this.#mirrorLegs.served(view, port, effects);
     if (view.type === RequestType.GET_RESYNC_WORK) this.#drain?.offers(view.seq, port, effects);
     else if (view.type === RequestType.GET_SYNC_COUNT) this.#retry?.delayCount(view.seq, port, effects);
@@ -462,6 +458,15 @@ export class ServedLog implements Served, IoTable {
     });
   }
 
+  awaitProofOfTable(onGone: () => void): boolean {
+    const failover = this.#failover;
+    if (this.#disk !== null || failover === null || this.log.state === 'constructed') return false;
+    void isTableGone(this, failover.duringResume.act, () => !this.#closed).then((isGone) =>
+      this.#io.whenServing(() => this.#closed || (isGone ? onGone() : this.restoreImage())),
+    );
+    return true;
+  }
+
   /** See `RecordGuardInit.onFound`. */
   recordFound(): void {
     this.#io.whenServing(() => this.#closed || this.#inspectTable());
@@ -499,6 +504,27 @@ export class ServedLog implements Served, IoTable {
     });
   }
 
+  #openImageStart(disk: DiskLog, { again = () => {}, logger }: ServedLogInit): ImageStart {
+    return new ImageStart({
+      disk,
+      device: this.device,
+      io: this.#io,
+      mirror: this.#mirrorLegs,
+      hasStateFile: this.#memory !== null,
+      labelled: this.#start,
+      resync: this.#resync,
+      previous: () => {
+        const previous = this.#previous();
+        return previous instanceof ServedLog ? previous.#start : null;
+      },
+      isOnlyTable: () => this.#otherTables().length === 0,
+      step: (change) => this.#step(change),
+      again,
+      onBegun: () => this.#inspectTable(),
+      logger,
+    });
+  }
+
   #copyFailed(): void {
     this.counters.legFailures++;
     this.legFailed();
@@ -518,7 +544,7 @@ export class ServedLog implements Served, IoTable {
     late.count = 0;
     if (effects.write) this.#write();
     if (effects.flushLegs) this.#flushLegs();
-    if (effects.readImage) this.#readImage();
+    if (effects.readImage) this.#imageStart?.read();
     if (effects.destroyed) this.discard();
   }
 
@@ -587,9 +613,7 @@ export class ServedLog implements Served, IoTable {
         this.#perform(this.#effects);
         this.#mirrorLegs.written();
         this.#retry?.written(errno);
-        if (!this.#isRecordDue || disk.awaitsRecord) return;
-        this.#isRecordDue = false;
-        this.#unanswered.askAgain();
+        this.#imageStart?.written();
       },
     );
   }
@@ -604,50 +628,7 @@ export class ServedLog implements Served, IoTable {
       );
     });
   }
-
-  #readImage(): void {
-    const disk = this.#disk as DiskLog;
-    const read: ImageRead = {
-      cannotRead:
-        this.#start !== null
-          ? 'no copy of the log can be read'
-          : 'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
-      retry: this.#deviceRetry,
-      onMirror: (mirror) => {
-        disk.setDaemonValues(firstEvents(mirror));
-        this.#mirrorLegs.recordOwner(mirror);
-      },
-      subjectOf: () => disk.parameters,
-      judge: startJudgeOf({
-        disk,
-        mirror: this.#mirrorLegs,
-        hasStateFile: this.#memory !== null,
-        labelled: this.#start,
-        resync: this.#resync,
-        previous: () => {
-          const previous = this.#previous();
-          return previous instanceof ServedLog ? previous.#start : null;
-        },
-        isOnlyTable: () => this.#otherTables().length === 0,
-      }),
-    };
-    this.#io.read(disk.image, read, (errno, subject) => this.#imageRead(disk, errno, subject));
-  }
-
-  #imageRead(disk: DiskLog, errno: number, subject: ImageSubject | null): void {
-    const refused = this.#step((effects) => (this.#start ?? disk).imageRead(errno, effects, subject));
-    this.#isRecordDue = disk.awaitsRecord && disk.hasLostState;
-    const about = { uuid: this.uuid, device: this.device };
-    if (refused !== null) this.#logger.error(about, refused);
-    else if (errno === 0) logStart(disk, this.#mirrorLegs, subject, { about, logger: this.#logger });
-    this.#unanswered.askAgain();
-    this.#inspectTable();
-  }
 }
-
-/** The answer may send a write to one leg, or past the gate of a table that is then held. */
-const routesWrite = (type: number): boolean =>
-  type === RequestType.IN_SYNC || type === RequestType.IS_REMOTE_RECOVERING;
 
 function interruptedFlushOf(disk: DiskLog, uuid: string): InterruptedFlush {
   const regions = () => ({ ...disk.bitmaps, leased: [disk.summary().recovering ?? []].flat() });

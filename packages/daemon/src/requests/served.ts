@@ -231,6 +231,18 @@ export interface Served {
   close(): void;
   /** Closes a log that the kernel does not have any more, and forgets its state. */
   discard(): void;
+  /**
+   * For a restored log whose mirror has had another table. True: the log asks the kernel, and then calls either
+   * `restoreImage` or `onGone`.
+   */
+  awaitProofOfTable?(onGone: () => void): boolean;
+  /**
+   * This process has checked the legs at the table's suspend, and so sees the next RESUME before any write. `sure`:
+   * the record names each leg that has failed. Absent or null: there was no check.
+   */
+  readonly endCheck?: 'sure' | 'unsure' | null;
+  /** This bare table had the wrong leg first, and the kernel has held its writes for the next one. */
+  readonly hasHeldWrites?: boolean;
   /** After this log's DTR: the logs of the mirror's earlier tables, whose DTR found no daemon. */
   readonly orphans?: readonly Served[];
   /** Another log was resumed on this log's device. False: the other log must not read the image yet. */

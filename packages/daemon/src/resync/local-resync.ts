@@ -198,6 +198,12 @@ export class LocalResync {
   }
 }
 
-const hasMetFailure = ({ counters, log }: Served): boolean =>
-  counters.legFailures + counters.legFlushFailures > 0 ||
-  (log.summary().needsTable ?? 'reconnected') !== 'reconnected';
+function hasMetFailure({ counters, log, hasHeldWrites, endCheck }: Served): boolean {
+  // Such a table has left the legs as the record describes them.
+  if (hasHeldWrites === true) return false;
+  // A flush that could not be sent, as to a pulled disk, is made up for by the check. A failed one sets `needsTable`.
+  const unflushed = endCheck === 'sure' ? 0 : counters.legFlushFailures;
+  return (
+    counters.legFailures + unflushed > 0 || (log.summary().needsTable ?? 'reconnected') !== 'reconnected'
+  );
+}

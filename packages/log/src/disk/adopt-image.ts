@@ -44,10 +44,10 @@ export function adoptImage(
 }
 
 /** What is on the device is unknown: everything is out of sync, and every block has to be written. */
-export function adoptUnreadable(core: DiskCore): void {
+export function adoptUnreadable(core: DiskCore, subject: ImageSubject | null): void {
   core.shadow.distrust();
   core.clean.fill(false);
   core.inSync.fill(false);
   // Without its record a labelled log knows of no other leg. A copy to a stand-in would count as done.
-  core.doubts.oneLeg = core.log.parameters.labelled === true;
+  core.doubts.oneLeg = core.log.parameters.labelled === true || subject?.legs.length === 1;
 }

@@ -10,6 +10,7 @@ const KEPT_FLUSH_UNCONFIRMED = 128;
 const KEPT_NO_HOT_WRITES = 256;
 const KEPT_HOT_UNCONFIRMED = 512;
 const KEPT_LEG_LEAVING = 1024;
+const KEPT_TRACKS_AGAIN = 2048;
 
 /** The reasons for which a disk log distrusts its marks, its log device or its legs. */
 export class Doubts {
@@ -49,6 +50,8 @@ export class Doubts {
   legMissing = false;
   /** A leg with all data is on record as stale, because the next table will lack it. */
   legLeaving = false;
+  /** The record has lost `tracksLegs` only for its survivors, and gets it back if they are withdrawn. */
+  tracksAgain = false;
   /** There is no leg to copy to. */
   oneLeg = false;
   /** See `DiskLog.isFlushUnconfirmed`. */
@@ -74,7 +77,8 @@ export class Doubts {
       (this.flushUnconfirmed ? KEPT_FLUSH_UNCONFIRMED : 0) |
       (this.noHotWrites ? KEPT_NO_HOT_WRITES : 0) |
       (this.hotUnconfirmed ? KEPT_HOT_UNCONFIRMED : 0) |
-      (this.legLeaving ? KEPT_LEG_LEAVING : 0)
+      (this.legLeaving ? KEPT_LEG_LEAVING : 0) |
+      (this.tracksAgain ? KEPT_TRACKS_AGAIN : 0)
     );
   }
 
@@ -94,6 +98,7 @@ export class Doubts {
     this.noHotWrites = (flags & KEPT_NO_HOT_WRITES) !== 0;
     this.hotUnconfirmed = (flags & KEPT_HOT_UNCONFIRMED) !== 0;
     this.legLeaving = (flags & KEPT_LEG_LEAVING) !== 0;
+    this.tracksAgain = (flags & KEPT_TRACKS_AGAIN) !== 0;
     if (this.refused) this.deviceStatus = 'D';
   }
 

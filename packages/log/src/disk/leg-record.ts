@@ -17,8 +17,6 @@ export class LegRecord {
   #writingLegs = false;
   /** Each write of the record sets `hasSurvivors`. */
   #hasSurvivors = false;
-  /** `tracksLegs` was taken out only for the survivors. */
-  #tracksAgain = false;
   /** A cache: the daemon reads the record many times a second. */
   #parsed: { readonly head: Uint8Array; readonly legs: RecordedLegs | null } | null = null;
   readonly #core: DiskCore;
@@ -82,9 +80,10 @@ export class LegRecord {
     const { doubts, log, shadow } = this.#core;
     const record = readImageRecord(shadow.image);
     // After a failed FLUSH the kernel may write one leg alone.
-    const isNamed = this.awaitsVerdict && !doubts.flushFailed;
-    const tracksLegs = isNamed && (record?.tracksLegs === true || this.#tracksAgain);
-    this.#tracksAgain = tracksLegs && this.#hasSurvivors;
+    const isNamed = (this.awaitsVerdict || this.#hasSurvivors) && !doubts.flushFailed;
+    const tracksLegs = isNamed && (record?.tracksLegs === true || doubts.tracksAgain);
+    doubts.tracksAgain = tracksLegs && this.#hasSurvivors;
+    this.#core.commit();
     if (record === null || !tracksLegs || this.#hasSurvivors || log.state !== 'live')
       stopTrackingLegs(shadow.image);
     else writeImageRecord(shadow.image, { ...record, tracksLegs });

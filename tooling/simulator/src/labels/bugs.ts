@@ -245,7 +245,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_100_224,
     given: KERNEL_AFTER_RECONNECT,
     on: 'labels',
-    file: 'packages/daemon/src/logs/served-log.ts',
+    file: 'packages/daemon/src/logs/image-start.ts',
     find: 'this.#isRecordDue && routes',
     replace: 'false && routes',
   },
