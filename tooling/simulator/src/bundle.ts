@@ -36,7 +36,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
     plugins: [
       pageForEsbuild,
       standIns(),
-      planted([MANY_BOOTS, MANY_PROCESSES, mutation ?? [], mutation?.given ?? []].flat()),
+      planted([MANY_BOOTS, MANY_PROCESSES, PROMPT_EVENTS, mutation ?? [], mutation?.given ?? []].flat()),
     ],
   });
   return outfile;
@@ -92,6 +92,14 @@ const MANY_PROCESSES: readonly Mutation[] = [
   find: `${declaration}${value}`,
   replace: `${declaration}require(${JSON.stringify(join(HERE, 'src/system/per-process.ts'))}).perProcess(() => ${value})`,
 }));
+
+/** Where the model raises events at once, the daemon skips its wait for a late event. Named seeds keep their course. */
+const PROMPT_EVENTS: Mutation = {
+  name: 'prompt events',
+  file: 'packages/daemon/src/leg-health/count-guard.ts',
+  find: 'isChecked && this.#mayMissEvent',
+  replace: `isChecked && this.#mayMissEvent && require(${JSON.stringify(join(HERE, 'src/system/system.ts'))}).currentSystem()?.eventLagMsMax !== undefined`,
+};
 
 function standIns(): Plugin {
   return {

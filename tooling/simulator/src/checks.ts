@@ -5,6 +5,7 @@ import { Agreement } from './agreement.js';
 import { Constancy } from './constancy.js';
 import type { Coverage } from './coverage.js';
 import type { Device } from './device.js';
+import { excuse } from './excuses.js';
 import { SimulationFailure } from './failure.js';
 import { Glances } from './glances.js';
 import { BLOCKS, type Legs } from './legs.js';
@@ -167,7 +168,7 @@ export class Checks {
 
   /** The region may be clean on the log device though its legs differ. */
   mayBeUnknown(region: number): boolean {
-    return this.newLeg.isUnseen || this.outcasts?.mayBeUnknown(region) === true;
+    return (this.newLeg.isUnseen && excuse('exchanged-disk')) || this.outcasts?.mayBeUnknown(region) === true;
   }
 
   /** … dirty for a survivor: a core log has nothing else. */
@@ -265,15 +266,15 @@ export class Checks {
   /** Nothing is promised of what the machine reads of the region: see {@link Outcasts}. */
   mayReadOld(machine: Device, region: number): boolean {
     const { outcasts } = this;
-    if (this.newLeg.isUnseen || this.lostWrites.mayBeRead(region)) return true;
+    if (this.newLeg.isUnseen && excuse('exchanged-disk')) return true;
+    if (this.lostWrites.mayBeRead(region) && excuse('lost-cache-read')) return true;
     if (outcasts === null) return false;
+    const isLost = outcasts.isOut(machine) || outcasts.isBehind(machine) || outcasts.isAway(machine);
     return (
-      outcasts.isOut(machine) ||
-      outcasts.isBehind(machine) ||
-      outcasts.isAway(machine) ||
-      outcasts.mayBeOld(region) ||
-      outcasts.missed.may(machine, region) ||
-      outcasts.letThrough.mayMiss(machine, region)
+      (isLost && excuse('unfenced-read')) ||
+      (outcasts.mayBeOld(region) && excuse('unfenced-write')) ||
+      (outcasts.missed.may(machine, region) && excuse('missed-write')) ||
+      (outcasts.letThrough.mayMiss(machine, region) && excuse('released-write'))
     );
   }
 

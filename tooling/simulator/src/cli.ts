@@ -1,9 +1,10 @@
 import { execFileSync } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { bundle, ROOT } from './bundle.js';
 import { Coverage } from './coverage.js';
+import { EXCUSES, type Excuse } from './excuses.js';
 import { seedsOfRound } from './families.js';
 import { huntAll } from './hunt.js';
 import type { Order, Report } from './orders.js';
@@ -11,7 +12,7 @@ import { PLANTED_BUGS } from './planted-bugs.js';
 import { runAll, Simulator } from './pool.js';
 import { shrink } from './shrink.js';
 import { measureSpeed } from './speed.js';
-import { describeFailure, parseSteps, summary, textOfSteps } from './text.js';
+import { describeExcuses, describeFailure, parseSteps, summary, textOfSteps } from './text.js';
 
 const SEEDS_DEFAULT = 200;
 const SPEED_SEEDS = 150;
@@ -35,6 +36,7 @@ interface Options {
   readonly long?: boolean;
   readonly keepGoing?: boolean;
   readonly bugs?: string | true;
+  readonly without?: Excuse[];
   readonly speed?: boolean;
 }
 
@@ -65,6 +67,7 @@ const program = new Command('simulate')
     '--bugs [name]',
     'plant the bugs that have to be found (whose name has this in it), one after the other',
   )
+  .addOption(new Option('--without <excuse...>', 'play without these excuses').choices(EXCUSES))
   .option('--speed', 'play the seeds several times on one thread, and tell how fast that was each time')
   .parse();
 const options = program.opts<Options>();
@@ -79,8 +82,8 @@ function commit(): string {
 }
 
 function orderOf(seed: number, trace: boolean): Order {
-  const { steps = null, only } = options;
-  return { seed, steps, only: only === undefined ? null : parseSteps(only), trace };
+  const { steps = null, only, without = [] } = options;
+  return { seed, steps, only: only === undefined ? null : parseSteps(only), trace, without };
 }
 
 async function playOne(seed: number): Promise<number> {
@@ -144,6 +147,7 @@ async function playMany(): Promise<number> {
   const totals = { runs: 0, steps: 0, requests: 0, milliseconds: 0 };
   const startedAt = Date.now();
   const failures: Report[] = [];
+  const excused: Excuse[] = [];
   console.log(`commit ${commit()}, seeds from ${from} on, ${threads} at a time`);
   const { isTTY } = process.stderr;
   let toldAt = startedAt;
@@ -163,6 +167,7 @@ async function playMany(): Promise<number> {
       totals.requests += report.requests;
       totals.milliseconds += report.milliseconds;
       coverage.add(report.coverage);
+      excused.push(...report.excuses);
       if (report.failure !== null) {
         failures.push(report);
         if (keepGoing) console.log(describeFailure(report, commit()));
@@ -173,6 +178,7 @@ async function playMany(): Promise<number> {
   });
   await rm(path);
   if (isTTY) process.stderr.write('\n');
+  console.log(describeExcuses(excused));
   console.log(summary(totals, coverage, (Date.now() - startedAt) / 1000));
   const [first, ...others] = failures.sort((a, b) => a.seed - b.seed);
   if (first !== undefined) {

@@ -15,6 +15,8 @@ export const FAMILIES = {
   'all faults and shared dead legs': 10_000_000,
   'all faults and labels': 11_000_000,
   'all faults and shared labels': 12_000_000,
+  /** The only log device of one machine fails at any moment. Half of the runs have all other faults, too. */
+  'dead log and dead legs': 13_000_000,
 } as const;
 export type Family = keyof typeof FAMILIES;
 
@@ -23,6 +25,9 @@ export function familyOf(seed: number): Family {
 }
 
 export const meetsAllFaults = (seed: number): boolean => familyOf(seed).startsWith('all faults');
+
+/** In these seeds of each family, retired excuses do not hold, and with failover the kernel's events come late. */
+export const isHarsh = (seed: number): boolean => seed % 1_000_000 > 440_000 && seed % 1_000_000 <= 500_000;
 
 /** Seed `n` of the first family, and the seeds that go with it: each other family plays a quarter as many. */
 export function seedsOfRound(n: number): number[] {

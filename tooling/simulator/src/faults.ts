@@ -1,5 +1,6 @@
 import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
+import { excuse } from './excuses.js';
 import { SimulationFailure } from './failure.js';
 import type { FaultStage } from './fault-stage.js';
 import { FenceDevice } from './fence-device.js';
@@ -29,12 +30,8 @@ const MOMENTS = [
 const WITNESS_FAULTS = ['killDaemon', 'crash', null, null] as const;
 
 /**
- * What may go wrong: anything, at any moment between two steps, except for what no system survives.
- *
- * - In a cluster, the last member that knows what kernels believe does not die alone.
- * - The log device does not fail under a mirror that is told to go on without it.
- * - The first leg, from which all others are copied, does not fail.
- * - A machine that wrote after the others had taken it for dead does not die before it is back (`Outcasts`).
+ * What may go wrong: anything, at any moment between two steps, except for what `excuses.ts` names. These runs
+ * have no failover, so only the second leg fails.
  */
 export class Faults {
   readonly #world: FaultStage;
@@ -190,7 +187,8 @@ export class Faults {
       case 'powerCut':
         if (
           parameters.clustered &&
-          (this.#mercy.hasSharedCoreLog || !machines.every((one) => this.#mercy.knowsNothingAlone(one)))
+          ((this.#mercy.hasSharedCoreLog && excuse('last-core-member')) ||
+            !machines.every((one) => this.#mercy.knowsNothingAlone(one)))
         )
           return;
         say('the power of all machines is cut');
@@ -246,8 +244,9 @@ export class Faults {
         machine.lossy = machine.lossy > 0 ? 0 : random.pick([0.02, 0.3]);
         return;
       case 'failLogDisk':
-        if (disk === null || !handlesErrors) return;
-        if (!disk.failing && this.#mercy.volumeOf(device).isBeingResumed) return;
+        if (disk === null || (!handlesErrors && excuse('no-handle-errors'))) return;
+        if (!disk.failing && this.#mercy.volumeOf(device).isBeingResumed && excuse('log-fails-at-start'))
+          return;
         disk.failing = !disk.failing;
         this.#story(`*** the log device${label} ${disk.failing ? 'fails' : 'works again'}`);
         if (disk.failing) coverage.saw('log device failed');
@@ -255,7 +254,7 @@ export class Faults {
           coverage.saw('log device of one of several mirrors failed');
         return;
       case 'failLeg':
-        if (!handlesErrors) return;
+        if (!handlesErrors && excuse('no-handle-errors')) return;
         legs.failed[1] = !legs.failed[1];
         this.#story(`*** leg 1${label} ${legs.failed[1] ? 'fails' : 'works again'}`);
         if (legs.failed[1]) coverage.saw('leg failed');

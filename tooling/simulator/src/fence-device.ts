@@ -1,4 +1,5 @@
 import type { Device } from './device.js';
+import { excuse } from './excuses.js';
 import type { FenceParameters } from './fence-parameters.js';
 import type { Machine } from './machine.js';
 import type { Stage } from './stage.js';
@@ -65,11 +66,15 @@ export class FenceDevice {
 
   /** The victim is not the last member that knows a log. What it has written late does not spare it. */
   #othersGoOn(victim: Machine): boolean {
-    return this.#world.volumes.every(({ devices, checks }) => {
+    return this.#world.volumes.every(({ devices, checks, disk }) => {
       const { outcasts } = checks;
       const goesOn = (one: Device): boolean =>
         one.machine !== victim && checks.isOperational(one) && outcasts?.isBehind(one) === false;
-      return outcasts === null || devices.some(goesOn);
+      return (
+        outcasts === null ||
+        devices.some(goesOn) ||
+        !excuse(disk === null ? 'last-core-member' : 'last-disk-member')
+      );
     });
   }
 }

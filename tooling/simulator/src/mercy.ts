@@ -1,4 +1,5 @@
 import type { Device } from './device.js';
+import { excuse } from './excuses.js';
 import type { Machine } from './machine.js';
 import type { Stage } from './stage.js';
 import type { Watched } from './watched.js';
@@ -54,7 +55,7 @@ export class Mercy {
    */
   mayLoseDaemon(machine: Machine, unused?: Device): boolean {
     const { parameters, machines } = this.#world;
-    if (machine.kernelShared.wide.reconnecting > 0) return false;
+    if (machine.kernelShared.wide.reconnecting > 0 && excuse('reconnect-death')) return false;
     return !parameters.clustered || machines.length === 1 || this.othersKnow(machine, unused);
   }
 
@@ -68,7 +69,7 @@ export class Mercy {
     );
   }
 
-  #othersKnowOf({ devices, checks }: Watched, machine: Device['machine']): boolean {
+  #othersKnowOf({ devices, checks, parameters }: Watched, machine: Device['machine']): boolean {
     // One that the others have gone on without does not know that yet, nor what they know.
     const isUp = (one: Device) =>
       !one.paused &&
@@ -76,6 +77,7 @@ export class Mercy {
       checks.isOperational(one) &&
       checks.outcasts?.isBehind(one) !== true;
     const up = devices.filter(isUp);
-    return up.length > 1 && up.some((one) => one.machine === machine);
+    if (up.length > 1 && up.some((one) => one.machine === machine)) return true;
+    return !excuse(parameters.kind === 'core' ? 'last-core-member' : 'last-disk-member');
   }
 }

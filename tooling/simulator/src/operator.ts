@@ -1,5 +1,6 @@
 import type { Checks } from './checks.js';
 import type { Device } from './device.js';
+import { excuse } from './excuses.js';
 import type { Stage } from './stage.js';
 
 /**
@@ -22,7 +23,8 @@ export class Operator {
         if (kernel.live === null || kernel.isOperated) continue;
         if (!this.#wantsReload(device, checks)) {
           if (this.#isForgotten(device, checks)) kernel.operate(kernel.status());
-          else if (this.#waitsForIo(device, checks)) device.submit(parameters.hotRegions[0] as number, false);
+          else if (this.#waitsForIo(device, checks) && excuse('idle-kernel'))
+            device.submit(parameters.hotRegions[0] as number, false);
           continue;
         }
         world.tell(`node ${device.nodeId}: the operator reloads the table${device.label}`);

@@ -1,4 +1,5 @@
 import type { Situation } from './coverage.js';
+import type { Excuse } from './excuses.js';
 
 /** What a worker is asked to simulate. */
 export interface Order {
@@ -7,6 +8,8 @@ export interface Order {
   /** Steps with faults that are taken; null: all. */
   readonly only: readonly number[] | null;
   readonly trace: boolean;
+  /** Excuses that the run is played without. Absent: none. */
+  readonly without?: readonly Excuse[];
 }
 
 /** What came of it. */
@@ -19,6 +22,8 @@ export interface Report {
   /** Of the processor, that the thread has used. */
   readonly milliseconds: number;
   readonly coverage: Record<Situation, number>;
+  /** The excuses that the run has used. */
+  readonly excuses: readonly Excuse[];
   readonly parameters: string;
   readonly failure: FailureReport | null;
   /** The readable story, where it was asked for. */

@@ -1,6 +1,7 @@
 import type { Member } from '@dmlog/cluster';
 import type { Coverage } from './coverage.js';
 import type { Device } from './device.js';
+import { excuse } from './excuses.js';
 import { SimulationFailure } from './failure.js';
 import type { Legs } from './legs.js';
 import { LetThrough } from './let-through.js';
@@ -256,8 +257,13 @@ export class Outcasts {
   mayBeUnknown(region: number): boolean {
     const late = this.#lateIn(region);
     const until = this.#overwritten.get(region);
-    if (until !== undefined && (this.#machines()[0] as Device).nowMs < until) return true;
-    return late.length > 0 && !this.#areHeeded(late);
+    const isUnseen = until !== undefined && (this.#machines()[0] as Device).nowMs < until;
+    if (isUnseen && excuse('late-image-write')) return true;
+    return late.length > 0 && !this.#areHeeded(late) && this.#excusesLateWrite();
+  }
+
+  #excusesLateWrite(): boolean {
+    return excuse(this.#isFenced ? 'late-image-write' : 'unfenced-write');
   }
 
   /** Late writers are back, and what they did is on the image. */
@@ -274,9 +280,9 @@ export class Outcasts {
   /** What the machine alone knows would be lost with it. */
   mayDie(machine: Device): boolean {
     const writes = (machine.writesLegs && !this.#isFenced) || machine.daemon?.writesImage(machine) === true;
-    if (writes && this.isOut(machine)) return false;
+    if (writes && this.isOut(machine)) return !this.#excusesLateWrite();
     for (const region of this.#late.keys())
-      if (this.#lateIn(region).some((one) => one.machine === machine)) return false;
+      if (this.#lateIn(region).some((one) => one.machine === machine)) return !this.#excusesLateWrite();
     return true;
   }
 

@@ -1,5 +1,6 @@
 import { parentPort } from 'node:worker_threads';
 import { LegWorld } from './dead-legs/world.js';
+import { beginExcuses } from './excuses.js';
 import { familyOf } from './families.js';
 import { LabelWorld } from './labels/world.js';
 import type { Order, Report } from './orders.js';
@@ -20,6 +21,7 @@ process.on('unhandledRejection', (error) => onLost(error));
 export async function simulate(order: Order): Promise<Report> {
   const story: string[] = [];
   const startedMs = processorMs();
+  const excuses = beginExcuses(order.seed, order.without ?? []);
   const family = familyOf(order.seed);
   const Kind = family.endsWith('labels') ? LabelWorld : family.endsWith('dead legs') ? LegWorld : World;
   const world: World | LegWorld | LabelWorld = new Kind({
@@ -43,6 +45,7 @@ export async function simulate(order: Order): Promise<Report> {
     requests,
     milliseconds: processorMs() - startedMs,
     coverage: coverage.counts,
+    excuses: [...excuses],
     parameters: world.description,
     failure:
       failure === null

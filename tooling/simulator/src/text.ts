@@ -1,4 +1,5 @@
 import { type Coverage, SITUATIONS } from './coverage.js';
+import { EXCUSES, type Excuse, kindOf } from './excuses.js';
 import type { Thread } from './kernel/thread.js';
 import type { Report } from './orders.js';
 
@@ -32,6 +33,13 @@ export function summary(
     `${totals.runs} seeds, ${totals.steps} steps, ${totals.requests} requests in ${seconds.toFixed(1)} s; ${perSecond} requests a second of one thread's processor time`,
   ].join('\n');
 }
+
+/** `used`: an entry for each run and excuse. */
+export const describeExcuses = (used: readonly Excuse[]): string =>
+  EXCUSES.map((name) => {
+    const runs = String(used.filter((one) => one === name).length).padStart(9);
+    return `  ${runs}  runs with the ${kindOf(name)} excuse ${name}`;
+  }).join('\n');
 
 /** `1-5,9` as numbers. Throws a RangeError. */
 export function parseSteps(text: string): number[] {

@@ -54,6 +54,24 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The log device of one machine fails: at a RESUME that finds no daemon, with a lost state, and at a restart.
+  13_000_230,
+  13_000_072, 13_000_037,
+  // A table with its log in memory is replaced while no daemon runs.
+  13_000_143,
+  // A leg fails or loses its cache while the log moves between its device and memory.
+  13_000_562, 13_401_220, 13_401_268, 13_401_436,
+  // The target of a rebuild loses its cache: as the rebuild ends, and during a hand-over.
+  13_401_095, 13_401_401, 13_401_763,
+  // The log device of a cluster fails while nodes start.
+  4_100_032, 4_100_274, 4_100_408,
+  // The kernel asks for the sync count before it has raised the event of a failed fsync.
+  9_440_054, 9_440_144,
+  // The first of three legs fails: after a repeated query of the status, a held table, and the end of a table.
+  9_030_124,
+  9_030_965, 9_440_235,
+  // A disk is pulled and the state is lost during the first start of a cluster.
+  10_030_070,
   // The only node with the state freezes during a copy, while another joins and then founds the log.
   2_540_140,
   // The first of three legs is pulled, and the target of a rebuild fails.
@@ -366,6 +384,8 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     'leg exchanged for an empty one',
     'reconnect with an exchanged shared leg',
     'leg came back stale',
+    'local mirror wrote without its log device',
+    'log device taken back',
     'leg replaced',
     'cluster grew its mirror',
     'labelled mirror grew',
@@ -390,4 +410,12 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     'late write while recovery waits for fencing',
   ] as const)
     expect(coverage.counts[situation], situation).toBeGreaterThan(0);
+});
+
+it('a run fails without an excuse that it has used', async () => {
+  const reports: Report[] = [];
+  const orders: Order[] = [orderOf(9_440_054), { ...orderOf(9_440_054), without: ['lost-cache-read'] }];
+  await runAll(path, orders.values(), { threads: 1, onReport: (report) => reports.push(report) > 0 });
+  expect(reports[0]?.excuses).toContain('lost-cache-read');
+  expect(reports.map(({ failure }) => failure?.invariant)).toEqual([undefined, 'I4']);
 });

@@ -8,8 +8,10 @@ import {
   NEVER_TENTATIVE,
   ONE_PAGE_TEST,
   UNCHECKED_CORE_END,
+  UNCHECKED_CORE_RESTART,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
+  UNCOUNTED_CORE_WRITES,
   UNFINISHED_CORE_DROP,
   UNKEPT_REFUSAL,
   UNREAD_LETTERS,
@@ -113,7 +115,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: end a suspend while a copy is under way',
     seed: 1_600_676,
-    given: UNCHECKED_CORE_END,
+    given: [UNCHECKED_CORE_END, UNCOUNTED_CORE_WRITES],
     file: 'packages/daemon/src/resync/copier.ts',
     on: 'dead legs',
     find: '    if (this.#runs.isIdle) return false;\n',
@@ -224,6 +226,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: begin a table while no leg works',
     seed: 1_670_527,
+    given: UNCOUNTED_CORE_WRITES,
     file: 'packages/daemon/src/local-failover/probe-legs.ts',
     on: 'dead legs',
     find: 'readable.every((is) => is === false)',
@@ -240,7 +243,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     ...UNFINISHED_CORE_DROP,
     name: 'legs: a restart undoes the drop of a core log',
     seed: 1_977_013,
-    given: [ONE_PAGE_TEST, UNCHECKED_CORE_END],
+    given: [ONE_PAGE_TEST, UNCHECKED_CORE_END, ...UNCHECKED_CORE_RESTART],
     on: 'dead legs',
   },
   {

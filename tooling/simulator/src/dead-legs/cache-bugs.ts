@@ -6,7 +6,9 @@ import {
   ONE_PAGE_TEST,
   UNCHECKED_BARE_END,
   UNCHECKED_CORE_END,
+  UNCHECKED_CORE_RESTART,
   UNCHECKED_SHARED_END,
+  UNCOUNTED_CORE_WRITES,
   UNRECORDED_SURVIVORS,
 } from '../mutate.js';
 
@@ -35,6 +37,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...DEGRADED,
     name: "caches: end a core log's table without a check",
     seed: 1_402_034,
+    given: UNCOUNTED_CORE_WRITES,
   },
   {
     ...UNCHECKED_SHARED_END,
@@ -83,6 +86,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...DEGRADED,
     name: "caches: end a table during the failover's flush",
     seed: 1_403_678,
+    given: UNCHECKED_CORE_RESTART,
   },
   {
     ...change('daemon/src/logs/labelled-start.ts', '...facts.former, isOnRecord: true', '...facts.former'),

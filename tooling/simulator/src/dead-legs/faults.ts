@@ -1,5 +1,5 @@
+import { excuse } from '../excuses.js';
 import type { Disk } from './disk.js';
-import type { Harm } from './harm.js';
 import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
 import { keepsAllLegs, type LegFault } from './parameters.js';
@@ -10,7 +10,6 @@ export interface FaultSite extends Site {
   nowMs: number;
   readonly hosts: readonly Host[];
   readonly operator: LegOperator;
-  readonly harm: Harm;
   /** Puts the next boot in the place of a machine that has crashed. */
   boot(host: Host): void;
 }
@@ -229,11 +228,15 @@ export class LegFaults {
     if (!forGood) for (const { mapper } of hosts) mapper.unplug(disk);
   }
 
-  /** A cluster has halted after the disk failed. The record that drops it may be on its way to the log device. */
+  /** A cluster has halted after the disk failed, or the mirror waits for its log. The record that drops it may be on its way to the log device. */
   #isBeingDropped(disk: Disk): boolean {
     const { hosts, parameters, ledger } = this.#site;
     const isHalted = parameters.clustered && hosts.every(({ kernel }) => kernel.suspended);
-    return isHalted && ledger.failedSinceWhole.has(disk);
+    return (
+      (isHalted || parameters.needsLog === true) &&
+      ledger.failedSinceWhole.has(disk) &&
+      excuse('survivor-death')
+    );
   }
 
   /** The mirror has a leg to go on with. */

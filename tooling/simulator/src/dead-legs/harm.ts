@@ -1,3 +1,4 @@
+import { excuse } from '../excuses.js';
 import type { Disk } from './disk.js';
 
 /** What has really happened to the disks since the mirror was last seen whole. */
@@ -40,7 +41,9 @@ export class Harm {
   /** The legs that stay sound if this disk fails. */
   soundWithout(disk: Disk): readonly Disk[] {
     const mayBeSource = disk === this.first || this.#sound.includes(disk);
-    return this.#isFirstAlone && mayBeSource ? [] : this.#sound.filter((one) => one !== disk);
+    return this.#isFirstAlone && mayBeSource && excuse('failed-target')
+      ? []
+      : this.#sound.filter((one) => one !== disk);
   }
 
   hit(disk: Disk): void {

@@ -1,7 +1,9 @@
 import { innerUuid } from '@dmlog/device-mapper/internal';
 import { type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
+import type { SavedLegs } from '@dmlog/log/internal';
 import type { Coverage } from '../coverage.js';
 import { DaemonProcess } from '../daemon-process.js';
+import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import type { Ground } from '../ground.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
@@ -83,6 +85,10 @@ export class Host implements System, MirrorIo {
     return this.#site.nowMs;
   }
 
+  get eventLagMsMax(): number | undefined {
+    return this.#site.parameters.eventLagMsMax;
+  }
+
   get logWriteMsMax(): number {
     return this.#site.parameters.logWriteMsMax;
   }
@@ -135,36 +141,59 @@ export class Host implements System, MirrorIo {
     return exists && table !== null ? { name, uuid, events: this.kernel.events, line: table.line } : null;
   }
 
-  /** What stable media say of the legs: the log device, or the note of a core log. Null: nothing. */
+  /** What stable media say of the legs: the state file, or else the log device. Null: nothing. */
   get record(): RecordedLegs | null {
-    const note = [...this.files].find(
-      ([path]) => path.endsWith('.json') && !OUTDATED.test(path) && !LOST_BLOCKS.test(path),
-    );
-    return note === undefined ? readImageRecord(this.logDisk.media) : (JSON.parse(note[1]) as RecordedLegs);
+    return this.savedLegs ?? readImageRecord(this.logDisk.media);
   }
 
-  /** A file says that the image of the clustered log is outdated. */
+  /** The state file of a local mirror, unless it leaves the legs to the log device. */
+  get savedLegs(): SavedLegs | null {
+    for (const [path, text] of this.files) {
+      if (!path.endsWith('.json') || OUTDATED.test(path) || LOST_BLOCKS.test(path)) continue;
+      const saved = JSON.parse(text) as SavedLegs;
+      return saved.stamp === undefined ? saved : null;
+    }
+    return null;
+  }
+
+  /** A file says that the image is outdated. */
   get distrustsLog(): boolean {
-    return [...this.files.keys()].some((path) => OUTDATED.test(path));
+    return (
+      this.savedLegs?.failedLog !== undefined || [...this.files.keys()].some((path) => OUTDATED.test(path))
+    );
+  }
+
+  #checkRecord(): void {
+    const { ledger, disks, parameters } = this.#site;
+    if (parameters.kind === 'disk') ledger.checkRecord(this.record, disks);
   }
 
   onLogWritten({ offset }: BlockWrite): void {
-    const { story, ledger, disks } = this.#site;
-    const legs = story === null || offset > 0 ? [] : (readImageRecord(this.logDisk.media)?.devices ?? []);
-    const said = legs.map(
-      ({ name, staleSince }) => `, ${name} ${staleSince === null ? 'complete' : 'stale'}`,
+    const { story } = this.#site;
+    const record = story === null || offset > 0 ? null : readImageRecord(this.logDisk.media);
+    const flags = (['tracksLegs', 'hasSurvivors'] as const).map((flag) =>
+      record?.[flag] ? `, ${flag}` : '',
     );
-    story?.(`node ${this.nodeId}  daemon writes the log device at byte ${offset}${said.join('')}`);
-    if (offset === 0) ledger.checkRecord(this.logDisk, disks);
+    story?.(
+      `node ${this.nodeId}  daemon writes the log device at byte ${offset}${describeLegs(record)}${flags.join('')}`,
+    );
+    if (offset === 0) this.#checkRecord();
   }
 
   /** Data may be lost only in a bad sector, and only once the operator is told. */
   onSaved(path: string): void {
+    const { ledger, fail, story } = this.#site;
+    story?.(`node ${this.nodeId}  daemon saves a state file${describeLegs(this.savedLegs)}`);
+    try {
+      if (this.savedLegs !== null) this.#checkRecord();
+    } catch (error) {
+      // The daemon would take an exception for an error of the disk.
+      fail(error);
+    }
     if (!LOST_BLOCKS.test(path)) return;
-    const { ledger, fail } = this.#site;
     const { blocks } = JSON.parse(this.files.get(path) as string) as { blocks: { sector: number }[] };
     for (const region of blocks.map(({ sector }) => sector / REGION_SECTORS)) {
-      if (ledger.badRegions.has(region)) ledger.lose(region);
+      if (ledger.badRegions.has(region) && excuse('lost-block')) ledger.lose(region);
       else
         fail(
           new SimulationFailure('I6', 'a copy skips a block that has no bad sector', {
@@ -247,22 +276,27 @@ export class Host implements System, MirrorIo {
   }
 
   #end(bio: Bio, ok: boolean): void {
-    const { ledger, story, disks, parameters } = this.#site;
+    const { ledger, story, parameters } = this.#site;
     story?.(`node ${this.nodeId} ${ok ? 'ends' : 'gets an error for'} ${describeBio(bio)}`);
     this.bios.delete(bio);
     this.mapper.routes?.left(bio);
     ledger.end(bio, ok);
     if (ok) {
       this.coverage.saw(bio.isWrite ? 'write acknowledged' : 'read checked');
-      if (bio.isWrite) ledger.checkRecord(this.logDisk, disks);
+      if (bio.isWrite) this.#checkRecord();
     } else if (
-      ledger.faultCount - ledger.survivedCount <= 1 &&
-      parameters.handlesErrors &&
-      !this.#isFirstLegOnly(bio)
+      (parameters.handlesErrors || !excuse('no-handle-errors')) &&
+      !(this.#isFirstLegOnly(bio) && excuse('default-leg-read')) &&
+      (ledger.faultCount - ledger.survivedCount <= 1 ||
+        (this.#site.harm.sound.length > 0 && !excuse('second-fault')))
     )
-      throw new SimulationFailure('I/O', `${describeBio(bio)} ended with an error after a single fault`, {
-        node: this.nodeId,
-      });
+      throw new SimulationFailure(
+        'I/O',
+        `${describeBio(bio)} ended with an error, and a complete leg works`,
+        {
+          node: this.nodeId,
+        },
+      );
   }
 
   /**
@@ -295,7 +329,7 @@ export class Host implements System, MirrorIo {
       staleSince === null && !failed.some((path) => path.name === name);
     if (bio !== null && bio.region !== FLUSH && this.record?.devices.some(isSpared) === true) return;
     coverage.saw('failure hidden for want of handle_errors');
-    ledger.isPastLimit = true;
+    ledger.isPastLimit = excuse('no-handle-errors');
   }
 
   requeued(bio: Bio): void {
@@ -349,9 +383,8 @@ export class Host implements System, MirrorIo {
     });
   }
 
-  /** The kernel takes a failed reconnect for the answer to its request. */
   get mayLoseDaemon(): boolean {
-    return this.daemon !== null && this.kernel.wide.reconnecting === 0;
+    return this.daemon !== null && (this.kernel.wide.reconnecting === 0 || !excuse('reconnect-death'));
   }
 
   killDaemon(withMachine: boolean): void {
@@ -428,6 +461,11 @@ export class Host implements System, MirrorIo {
     };
   }
 }
+
+const describeLegs = (record: RecordedLegs | null): string =>
+  record?.devices
+    .map(({ name, staleSince }) => `, ${name} ${staleSince === null ? 'complete' : 'stale'}`)
+    .join('') ?? '';
 
 function describeBio({ region, isWrite, value }: Bio): string {
   if (region === FLUSH) return `fsync ${value}`;

@@ -1,4 +1,5 @@
-import { readImageRecord } from '@dmlog/log';
+import type { RecordedLegs } from '@dmlog/log';
+import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
 import { BLOCKS, EMPTY } from '../legs.js';
@@ -22,7 +23,7 @@ export class Ledger {
   survivedCount = 0;
   /** The daemon has seen all legs in sync, and so can tell which of them falls behind. */
   wasWhole = false;
-  /** All nodes have noted that the log device is right about the first leg only. */
+  /** Each machine has a file that calls the image outdated. A cluster then trusts only its first leg. */
   isLogOutdated = false;
   /**
    * A table without `handle_errors` has hidden a loss that no log can prevent. The mirror must still notice, and
@@ -31,6 +32,8 @@ export class Ledger {
   isPastLimit = false;
   /** This disk has lost its cache under a table that is still live. See `LostCaches`. */
   lostCache: Disk | null = null;
+  /** The disks that have lost their cache while a node was suspended, since the mirror was last whole. */
+  readonly lostInHalt = new Set<Disk>();
   /** The disks whose path has failed since the mirror was last whole. A node's report of that outlives a reload. */
   readonly failedSinceWhole = new Set<Disk>();
   /** Regions in which some disk has had a bad sector. */
@@ -97,6 +100,7 @@ export class Ledger {
     if (!hasTableSeenFault) this.failedSinceWhole.clear();
     this.#isUnharmed = !hasTableSeenFault;
     this.wasWhole = true;
+    this.lostInHalt.clear();
     const { kind, clustered } = this.#parameters;
     // A core log is copied whole. A cluster doubts what was copied before a failed flush, or a node's death.
     if (kind === 'disk' && !clustered) for (const disk of disks) this.#settled.add(disk);
@@ -116,7 +120,8 @@ export class Ledger {
   /** I4. */
   checkRead(node: number, { region, floor }: Bio, name: string, values: readonly number[]): void {
     const at = lacking(values, floor);
-    if (at < 0 || this.isPastLimit || this.lostRegions.has(region) || name === this.lostCache?.name) return;
+    if (at < 0 || this.isPastLimit || this.lostRegions.has(region)) return;
+    if (name === this.lostCache?.name && excuse('lost-cache-read')) return;
     const what = `read write ${values[at]} from ${name}, but ${floor[at]} had been acknowledged`;
     throw new SimulationFailure('I4', what, { node, region });
   }
@@ -125,7 +130,7 @@ export class Ledger {
   checkReadPath(node: number, paths: readonly DiskPath[]): void {
     for (const { disk } of paths) {
       const block = disk?.state === 'plugged' ? lacking(disk.visible, this.acknowledged) : -1;
-      if (block < 0 || disk === this.lostCache) continue;
+      if (block < 0 || (disk === this.lostCache && excuse('lost-cache-read'))) continue;
       const what = `reads may go to ${disk?.name}, which lacks write ${this.acknowledged[block]}`;
       throw new SimulationFailure('I4', what, { node, region: Math.floor(block / BLOCKS) });
     }
@@ -142,10 +147,12 @@ export class Ledger {
   }
 
   /** I6. */
-  checkRecord(logDisk: LogDisk, disks: readonly Disk[]): void {
+  checkRecord(record: RecordedLegs | null, disks: readonly Disk[]): void {
     if (this.isPastLimit) return;
-    const legs = readImageRecord(logDisk.media)?.devices ?? [];
-    for (const { name, staleSince } of this.isLogOutdated ? legs.slice(0, 1) : legs) {
+    const legs = record?.devices ?? [];
+    for (const { name, staleSince } of this.isLogOutdated && this.#parameters.clustered
+      ? legs.slice(0, 1)
+      : legs) {
       if (staleSince !== null && this.isEveryLegComplete)
         throw new SimulationFailure('I6', `${name} has never failed, and the log device calls it stale`);
       const disk = disks.find((one) => one.name === name);

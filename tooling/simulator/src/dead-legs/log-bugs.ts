@@ -1,5 +1,6 @@
 import { KERNEL_COPIES } from '../kernel-copies.js';
 import {
+  change,
   FEWER_FAULTS,
   type Mutation,
   NEVER_TENTATIVE,
@@ -9,8 +10,27 @@ import {
 } from '../mutate.js';
 
 const on = 'dead log and shared dead legs';
+const LOCAL = 'dead log and dead legs';
 
-/** Planted bugs of a cluster that goes on without its log device. */
+const DEAD_LOG = 'tooling/simulator/src/dead-legs/dead-log.ts';
+/** As `given`: the log device works while a node starts. More faults change the course of a run. */
+const SPARED_STARTS: readonly Mutation[] = [
+  change(
+    DEAD_LOG,
+    'return this.repair();',
+    'return this.repair(); if (!hosts.some(({ mapper }) => mapper.isOpen)) return;',
+  ),
+  change(
+    DEAD_LOG,
+    'ledger.copyAll();',
+    `ledger.copyAll();
+    const { cutFor } = this.#site.logDisk;
+    if (hosts.some((one) => one.mapper.exists && !one.mapper.isOpen && !one.distrustsLog && cutFor.has(one.nodeId)))
+      this.repair();`,
+  ),
+];
+
+/** Planted bugs of a mirror that goes on without its log device. */
 export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
@@ -28,7 +48,7 @@ export const LOG_BUGS: readonly Mutation[] = [
     on,
     find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',
     replace: '',
-    given: NEVER_TENTATIVE,
+    given: [NEVER_TENTATIVE, ...SPARED_STARTS],
   },
   {
     name: 'let a lone node write one leg before the other is fenced',
@@ -36,6 +56,7 @@ export const LOG_BUGS: readonly Mutation[] = [
     given: [
       NEVER_TENTATIVE,
       FEWER_FAULTS,
+      ...SPARED_STARTS,
       ...KERNEL_COPIES,
       WITHOUT_WAIT,
       UNCHECKED_JOINS,
@@ -45,5 +66,53 @@ export const LOG_BUGS: readonly Mutation[] = [
     on,
     find: '(holdsOneLeg || holdsMarks)',
     replace: 'holdsOneLeg',
+  },
+  {
+    name: 'dead log: a mirror in use goes on under a log that it cannot read',
+    seed: 13_000_312,
+    on: LOCAL,
+    file: 'packages/daemon/src/local-failover/table-starts.ts',
+    find: 'doubt?.reason === UNREADABLE_LOG',
+    replace: 'false',
+  },
+  {
+    name: 'dead log: a restart beside it leaves one leg complete at the next power cut',
+    seed: 13_000_037,
+    on: LOCAL,
+    file: 'packages/daemon/src/logs/record-guard.ts',
+    find: 'isUnharmed())',
+    replace: 'false)',
+  },
+  {
+    name: 'dead log: a new log begins from a dead first leg',
+    seed: 13_000_562,
+    on: LOCAL,
+    file: 'packages/daemon/src/local-failover/log-standby.ts',
+    find: 'dead?.rightFirst != null',
+    replace: 'false',
+  },
+  {
+    name: 'dead log: a new log begins in sync after a check without letters',
+    seed: 13_401_436,
+    on: LOCAL,
+    file: 'packages/daemon/src/local-failover/equal-legs.ts',
+    find: "previous.endCheck === 'unsure' &&",
+    replace: 'false &&',
+  },
+  {
+    name: 'dead log: a founder that cannot read it keeps its mirror',
+    seed: 4_100_032,
+    on,
+    file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
+    find: '    const doubt = subject?.doubt;',
+    replace: 'if (judged === null) return subject; const doubt = subject?.doubt;',
+  },
+  {
+    name: 'dead log: a node starts though no node knows the legs',
+    seed: 4_100_274,
+    on,
+    file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
+    find: 'this.directive?.isUnread === true',
+    replace: 'false',
   },
 ];

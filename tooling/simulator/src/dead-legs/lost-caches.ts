@@ -12,6 +12,7 @@ export class LostCaches {
   readonly #isDispensable: (disk: Disk) => boolean;
   /** The tables that were live at the loss. */
   #tables: readonly (Mirror | null)[] = [];
+  #wasBeforeStart = false;
   #daemons: readonly unknown[] = [];
 
   /** `isDispensable`: the mirror has another leg to go on with. */
@@ -36,9 +37,22 @@ export class LostCaches {
     if (disk === null) return;
     // A daemon that hands over can take the error with it. The next one compares the legs, and may find no loss.
     const isHarmless = hosts.some(({ daemon }) => !this.#daemons.includes(daemon)) && ledger.hasAllData(disk);
-    if (!isHarmless && hosts.some(({ kernel }) => this.#tables.includes(kernel.live))) return;
+    if (
+      !isHarmless &&
+      !this.#isRecopied(disk) &&
+      hosts.some(({ kernel }) => this.#tables.includes(kernel.live))
+    )
+      return;
     story?.(`reads from ${disk.name} are checked again`);
     ledger.lostCache = null;
+  }
+
+  /** The loss was found before the table began. So that table copies the leg, and need not be replaced. */
+  #isRecopied(disk: Disk): boolean {
+    const { ledger, hosts } = this.#site;
+    return (
+      this.#wasBeforeStart && ledger.hasAllData(disk) && hosts.every(({ kernel }) => kernel.live?.inSync)
+    );
   }
 
   /** Says that a table has not been replaced since a loss, or is null. */
@@ -70,10 +84,13 @@ export class LostCaches {
     if (!ledger.hasAllData(disk) && hosts.some(({ mapper }) => mapper.reads?.readable[0]?.disk === disk))
       coverage.saw('leg of direct reads lost its cache');
     this.#tables = hosts.map(({ kernel }) => kernel.live);
+    this.#wasBeforeStart =
+      ledger.isLogOutdated && this.#tables.every((table) => table?.isAtRest && !table.inSync);
     this.#daemons = hosts.map(({ daemon }) => daemon);
     ledger.faultCount++;
     ledger.failedSinceWhole.add(disk);
     ledger.lostCache = disk;
+    if (hosts.length > 1 && hosts.some(({ kernel }) => kernel.suspended)) ledger.lostInHalt.add(disk);
     this.#site.onMediaFault?.(disk);
     for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
     return true;

@@ -4,6 +4,7 @@ import { operatorMethods } from '@dmlog/daemon/internal';
 import {
   completeLegsFirst,
   formatMirrorLine,
+  parseMirrorLine,
   parseMirrorStatus,
   readDevice,
   reloadDevice,
@@ -18,10 +19,14 @@ import {
   routedOuterLine,
   withDirectReads,
   withDirectWrites,
+  withLogOn,
+  withNeedsLog,
 } from '@dmlog/device-mapper/internal';
-import { readImageRecord } from '@dmlog/log';
+import { type ImageRecord, readImageRecord } from '@dmlog/log';
 import { orderLegs } from '@dmlog/log/internal';
 import { withPluggedLegs } from '@dmlog/mirrors/internal';
+import { excuse } from '../excuses.js';
+import { SimulationFailure } from '../failure.js';
 import { EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { LOG_NUMBER, MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER } from '../system/system.js';
@@ -34,6 +39,8 @@ import { READS_NAME } from './read-device.js';
 import { ROUTES_NAME } from './routes-device.js';
 import type { Site } from './site.js';
 import { prepareStart, type Start, type Survey } from './start.js';
+
+const hasCoreLog = ([line = '']: readonly string[]): boolean => parseMirrorLine(line)?.log.type === 'core';
 
 /**
  * Starts the mirror, replaces legs and reloads tables, one command at a time on each machine. The steps are
@@ -55,9 +62,10 @@ export class LegOperator {
 
   /** A new disk counts as declared once the mirror knows it: `dmlogctl up` would find it by the record. */
   noteNewLegs(hosts: readonly Host[]): void {
-    const { disks, logDisk, coverage } = this.#site;
+    const { disks, coverage } = this.#site;
     for (const [old, disk] of this.#successors) {
-      const legs = readImageRecord(logDisk.media)?.devices ?? hosts[0]?.mapper.table?.paths ?? [];
+      const record = this.#site.parameters.kind === 'disk' ? hosts[0]?.record : null;
+      const legs = record?.devices ?? hosts[0]?.mapper.table?.paths ?? [];
       if (!legs.some(({ name }) => name === disk.name)) continue;
       coverage.saw('leg replaced');
       disks.splice(disks.indexOf(old), 1);
@@ -87,6 +95,7 @@ export class LegOperator {
     const { disks } = this.#site;
     for (const [old, disk] of this.#former) {
       if (!disks.includes(disk) || record?.devices.some(({ name }) => name === old.name) !== true) continue;
+      if (!excuse('old-founder')) throw new SimulationFailure('I6', `the mirror has ${old.name} again`);
       disks[disks.indexOf(disk)] = old;
       this.#former.delete(old);
       if (old.state === 'plugged') for (const { mapper } of hosts) mapper.plug(old);
@@ -178,16 +187,18 @@ export class LegOperator {
     await settleInNameOf(daemon, () => void change().catch(failed).finally(ended));
   }
 
-  async #create({ mapper }: Host, { legs, copiesAll = false }: Start): Promise<void> {
+  async #create({ mapper, savedLegs }: Host, { legs, copiesAll = false }: Start): Promise<void> {
     if (legs.length === 0) return;
     const { dmsetup, name, uuid } = mapper;
-    const { regionCount, handlesErrors } = this.#site.parameters;
+    const { regionCount, handlesErrors, startsByHand } = this.#site.parameters;
+    const lacksLog = savedLegs !== null && this.#site.logDisk.cutFor.size > 0 && !startsByHand;
     const numbers = legs.map(({ deviceNumber }) => deviceNumber as string);
     const isAlone = legs.length === 1;
     if (isAlone) numbers.push(await makeStandIn(dmsetup, MIRROR_NAME, regionCount * REGION_SECTORS));
+    const line = this.#line(mapper, numbers, copiesAll, handlesErrors && !isAlone);
     await dmsetup(
       ['create', name, ...(uuid === '' ? [] : ['--uuid', uuid])],
-      this.#line(mapper, numbers, copiesAll, handlesErrors && !isAlone),
+      lacksLog ? withLogOn(line, null) : line,
     );
     if (isAlone) await dropStandIn(dmsetup, MIRROR_NAME);
   }
@@ -219,14 +230,23 @@ export class LegOperator {
         paths.push(mapper.pathTo(disk) as DiskPath);
       }
       ledger.copyAll();
-      await reloadDevice(mapper.dmsetup, device, () => [
-        this.#line(
-          mapper,
-          paths.map(({ number }) => number),
-          !byHand,
-          true,
-        ),
+      const numbers = paths.map(({ number }) => number);
+      const line = this.#line(mapper, numbers, !byHand, true);
+      await reloadDevice(mapper.dmsetup, device, (lines) => [
+        hasCoreLog(lines) ? withLogOn(line, null) : line,
       ]);
+    });
+  }
+
+  /** `dmlogctl mirror log`, with the device that had failed. */
+  takeLogBack(host: Host): Promise<void> {
+    const { dmsetup, name } = host.mapper;
+    return this.#command(host, async () => {
+      const device = await readDevice(dmsetup, name);
+      if (!hasCoreLog(device.lines)) return;
+      this.#site.story?.('*** the operator gives the mirror its log device');
+      if (await reloadDevice(dmsetup, device, (lines) => lines.map((line) => withLogOn(line, LOG_NUMBER))))
+        this.#site.coverage.saw('log device taken back');
     });
   }
 
@@ -241,6 +261,9 @@ export class LegOperator {
       const idle = hosts.find(
         (one) => one.mapper.isOpen && one.kernel.live?.inSync === false && one.bios.size === 0,
       );
+      const names = host.record?.devices.map(({ name }) => name);
+      const unknown = disks.find(({ name }) => names?.includes(name) === false);
+      if (unknown?.worksForAll) return this.#addShared(host, unknown);
       return dead[0] ? this.replaceShared(host, dead[0], hosts) : this.#useMirror(idle ?? host);
     }
     const recorded = host.record?.devices ?? [];
@@ -291,7 +314,7 @@ export class LegOperator {
     copiesAll: boolean,
     handlesErrors: boolean,
   ): string {
-    const { kind, clustered, integratedFlush } = this.#site.parameters;
+    const { kind, clustered, integratedFlush, needsLog = false } = this.#site.parameters;
     const args = [
       ...(kind === 'disk' ? [LOG_NUMBER] : []),
       `${REGION_SECTORS}`,
@@ -311,7 +334,7 @@ export class LegOperator {
       rest: [],
     });
     return withLegs(
-      withDirectWrites(withDirectReads(line, reads !== null), routes !== null),
+      withDirectWrites(withDirectReads(withNeedsLog(line, needsLog), reads !== null), routes !== null),
       numbers.map((device) => ({ device, offsetSectors: 0 })),
       handlesErrors,
     );
@@ -324,7 +347,11 @@ export class LegOperator {
     const run = async (): Promise<void> => {
       const paths = disks.flatMap((disk) => host.mapper.pathTo(disk) ?? []);
       const legs = await Promise.all(paths.map(async (path) => ({ ...(await findLeg(path.number)), path })));
-      await act({ legs, record: readImageRecord(logDisk.media), boot: currentBoot() });
+      const image = readImageRecord(logDisk.media);
+      const saved = host.distrustsLog ? host.savedLegs : null;
+      const known =
+        saved && ({ ...image, ...saved, legs: saved.devices.map(({ identity }) => identity) } as ImageRecord);
+      await act({ legs, record: known ?? image, isLogOutdated: saved !== null, boot: currentBoot() });
     };
     const failed = (error: unknown): void =>
       error instanceof DmsetupError ? story?.(`the operator's command fails: ${error.message}`) : fail(error);

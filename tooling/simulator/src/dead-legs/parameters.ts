@@ -1,4 +1,4 @@
-import { familyOf, meetsAllFaults } from '../families.js';
+import { familyOf, isHarsh, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
@@ -51,6 +51,10 @@ export interface LegParameters {
   readonly faultRate: number;
   /** Chance per step that the log device fails, or works again. */
   readonly logFaultRate: number;
+  /** See `MirrorIo`. */
+  readonly eventLagMsMax?: number | undefined;
+  /** The tables have `needs_log`, so the mirror waits for its log device. */
+  readonly needsLog?: true;
   /** The legs lie on another mirror of the daemon, so the kernel copies. */
   readonly hasStackedLegs: boolean;
   /** Power cuts come while writes are under way, and further faults during the resync or a change of the read path. */
@@ -82,7 +86,7 @@ export const keepsAllLegs = (world: LegParameters): boolean =>
   world.handlesErrors &&
   world.haveIdentities &&
   !world.hasStackedLegs &&
-  world.logFaultRate === 0;
+  (world.logFaultRate === 0 || world.needsLog === true);
 
 type ReadParameters = Pick<
   LegParameters,
@@ -217,9 +221,21 @@ function withAllFaults(world: LegParameters, random: Random): LegParameters {
   };
 }
 
+function withDeadLocalLog(world: LegParameters, random: Random, steps: number | null): LegParameters {
+  const heated = random.chance(0.2) ? withHotExtents(world, random, steps) : world;
+  return {
+    ...(random.chance(0.5) ? withAllFaults(heated, random) : heated),
+    ...{ kind: 'disk', handlesErrors: true, haveIdentities: true, logFaultRate: 2 * world.logFaultRate },
+    ...(heated === world ? {} : { directNodeIds: heated.hotNodeIds }),
+    ...(random.chance(0.25) ? { needsLog: true } : {}),
+  };
+}
+
 /** In these seeds of each family, a clustered or labelled mirror grows. */
 export const meetsGrowth = (seed: number): boolean =>
   seed % 1_000_000 > 420_000 && seed % 1_000_000 <= 440_000;
+
+export const eventLagOf = (seed: number): number | undefined => (isHarsh(seed) ? 20 : undefined);
 
 export function legParametersOf(seed: number, steps: number | null): LegParameters {
   const random = new Random(seed, STREAM);
@@ -266,11 +282,19 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
     resyncRateMax: seed % 11 === 1 ? 65_536 : 0,
     readErrorChance: !clustered && seed % 5 === 0 ? 0.3 : 0,
     meetsResyncs: seed % 2 === 1,
+    eventLagMsMax: eventLagOf(seed),
     hasStackedLegs: !clustered && seed % 8 === 0,
   };
   const cold = { ...world, ...readParametersOf(seed, world) };
   const drawn = familyOf(seed).startsWith('hot extents') ? withHotExtents(cold, random, steps) : cold;
   if (meetsAllFaults(seed)) return withAllFaults(drawn, random);
+  if (drawn.logFaultRate > 0 && !clustered) {
+    const local = withDeadLocalLog(drawn, random, steps);
+    const { logFaultRate, legCount } = local;
+    return meetsDegradedLosses(seed)
+      ? { ...withDegradedLosses(local, random), logFaultRate, legCount }
+      : local;
+  }
   if (meetsDegradedLosses(seed)) return withDegradedLosses(drawn, random);
   if (drawn.logFaultRate > 0) {
     // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.
@@ -288,6 +312,7 @@ export function describeLegWorld(one: LegParameters): string {
     ...(one.firstRegionCount === undefined ? [] : [`grown from ${one.firstRegionCount}`]),
     `${one.legCount} legs that die`,
     ...(one.logFaultRate > 0 ? ['a log device that fails'] : []),
+    ...(one.needsLog ? ['needs_log'] : []),
     ...(one.haveIdentities ? [] : ['nameless disks']),
     ...(one.haveCaches ? ['volatile caches'] : []),
     ...(one.handlesErrors ? [] : ['no handle_errors']),

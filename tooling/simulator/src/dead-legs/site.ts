@@ -4,6 +4,7 @@ import type { Bio } from '../kernel/bio.js';
 import type { LogDisk } from '../log-disk.js';
 import type { Random } from '../random.js';
 import type { Disk } from './disk.js';
+import type { Harm } from './harm.js';
 import type { Ledger } from './ledger.js';
 import type { LegParameters } from './parameters.js';
 
@@ -19,6 +20,7 @@ export interface Site {
   /** Disks that every boot finds, too. */
   readonly otherDisks?: readonly Disk[];
   readonly ledger: Ledger;
+  readonly harm: Harm;
   /** The machines, with their reads and writes that have not ended. */
   readonly hosts: readonly { readonly bios: ReadonlySet<Bio> }[];
   readonly nowMs: number;

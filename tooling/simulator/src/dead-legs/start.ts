@@ -4,13 +4,16 @@ import type { NamedLeg } from '@dmlog/block-device/internal';
 import { chooseLegs, recordWithout } from '@dmlog/legs';
 import { type ImageRecord, writeImageRecord } from '@dmlog/log';
 import { isComplete, orderLegs } from '@dmlog/log/internal';
+import { excuse } from '../excuses.js';
 import type { Disk, DiskPath } from './disk.js';
 import type { Site } from './site.js';
 
 /** What a command knows when it begins. */
 export interface Survey {
   readonly boot: string;
+  /** Of the log device, with the legs of the state file if that device is outdated. */
   readonly record: ImageRecord | null;
+  readonly isLogOutdated: boolean;
   /** The declared legs that are there, in the declared order. */
   readonly legs: readonly (NamedLeg & { readonly path: DiskPath })[];
 }
@@ -52,13 +55,16 @@ export function prepareStart(site: Site, survey: Survey): Start {
     if (orderLegs(record, named, boot).order?.[0] !== 0) coverage.saw('boot with a stale leg first');
     return { legs: named };
   }
+  // Only the log device knows which leg has all data.
+  if (logDisk.cutFor.size > 0 && !survey.isLogOutdated) return { legs: [] };
   if (
     record === null ||
     standings.includes('unknown') ||
     (!parameters.haveIdentities && record.legs.length !== disks.length)
   ) {
     // Nothing tells: the operator finds out which disk was in use last.
-    const first = legs.find(({ path }) => ledger.isPastLimit || ledger.hasAllData(path.disk as Disk));
+    const takesAny = ledger.isPastLimit || (record !== null && !excuse('nameless-disks'));
+    const first = legs.find(({ path }) => takesAny || ledger.hasAllData(path.disk as Disk));
     if (first === undefined) return { legs: [] };
     ledger.copyAll();
     // No note of a core log will name the leg that is left out.
@@ -69,7 +75,8 @@ export function prepareStart(site: Site, survey: Survey): Start {
     coverage.saw('boot without a complete leg');
     return { legs: [] };
   }
-  const next = isWhole ? null : recordWithout(record, legs, boot, Math.floor(Date.now() / 1000));
+  const next =
+    isWhole || survey.isLogOutdated ? null : recordWithout(record, legs, boot, Math.floor(Date.now() / 1000));
   if (next !== null) {
     coverage.saw('boot with a leg missing');
     writeImageRecord(logDisk.media, next);

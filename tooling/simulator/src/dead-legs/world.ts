@@ -2,6 +2,7 @@ import type { SimulatedNetwork } from '@dmlog/cluster';
 import { imageBytes } from '@dmlog/log';
 import { Coverage } from '../coverage.js';
 import { drawFrom } from '../drawn-crypto.js';
+import { excuse } from '../excuses.js';
 import { asFailure, SimulationFailure } from '../failure.js';
 import { FLUSH } from '../kernel/bio.js';
 import { BLOCKS, EMPTY } from '../legs.js';
@@ -17,6 +18,7 @@ import { type FaultSite, LegFaults } from './faults.js';
 import { SharedGrowth } from './growth.js';
 import { Harm } from './harm.js';
 import { Host } from './host.js';
+import { ImageCheck } from './image-check.js';
 import { Ledger } from './ledger.js';
 import { LinkFaults } from './link-faults.js';
 import { LostCaches } from './lost-caches.js';
@@ -60,6 +62,7 @@ export class LegWorld implements FaultSite {
   readonly operator: LegOperator = new LegOperator(this);
   readonly story: RunOptions['story'];
   readonly #faults = new LegFaults(this);
+  readonly #image = new ImageCheck(this);
   readonly #deadLog: DeadLog | null;
   readonly #badSectors: BadSectors | null;
   readonly #lostCaches: LostCaches | null;
@@ -149,7 +152,7 @@ export class LegWorld implements FaultSite {
       while (this.stepNumber < parameters.steps) {
         this.random.begin(++this.stepNumber);
         if (only?.has(this.stepNumber) === false) continue;
-        if (this.ledger.lostCache === null) {
+        if (this.ledger.lostCache === null || !excuse('lost-cache-witness')) {
           const fault = this.#faults.draw();
           if (fault !== null) await this.#faults.happen(fault);
           this.#links?.draw();
@@ -191,6 +194,7 @@ export class LegWorld implements FaultSite {
     const { random, hosts } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
     if (this.#links !== null) await this.#links.step();
+    if (this.#deadLog !== null && this.network === null) await this.#deadLog.monitor(hosts[0] as Host);
     if (this.network !== null && random.chance(BOOT_CHANCE)) this.#faults.fence();
     this.nowMs += random.next() * 2;
     lastActor.owner = null;
@@ -214,6 +218,7 @@ export class LegWorld implements FaultSite {
     for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault ||= hasFault;
     if (hosts.length === 1) this.harm.first = hosts[0]?.mapper.table?.paths[0]?.disk ?? this.harm.first;
     this.#deadLog?.check();
+    this.#image.check();
     this.#lostCaches?.check();
     this.#growth?.check();
     if (this.#failure !== null) throw this.#failure;
@@ -247,8 +252,8 @@ export class LegWorld implements FaultSite {
       this.#isRingForming = true;
     }
     if (host.daemon === null) return host.startDaemon();
-    // A cluster manager starts nothing before a lost node is fenced.
-    if (!mapper.exists && (this.#isRingForming || this.hosts.some(({ isCutOff }) => isCutOff))) return;
+    if (!mapper.exists && this.#isRingForming) return;
+    if (!mapper.exists && this.hosts.some(({ isCutOff }) => isCutOff) && excuse('start-before-fence')) return;
     if (mapper.isBusy) return;
     const isMade = mapper.exists && !mapper.lacksOuter;
     if (isMade && !kernel.suspended) {
@@ -273,6 +278,7 @@ export class LegWorld implements FaultSite {
     };
     this.story?.('no more faults');
     this.#lostCaches?.repair();
+    if (this.parameters.needsLog) this.#deadLog?.repair();
     await this.#reach(() => this.#lostCaches?.left ?? null, false);
     if (this.logDisk.cutFor.size > 0 && ledger.faultCount === 1) await this.#reach(waiting, false);
     this.#deadLog?.repair();

@@ -21,6 +21,8 @@ export interface MirrorIo {
   recovers?(region: number): void;
   /** Without `handle_errors`: some leg has failed this bio, or a copy (null), which counts as done. Also null: only a failed leg took a write. */
   hidesFailure?(bio: Bio | null): void;
+  /** The event of a failed leg is raised by a work queue, up to so much later (fail_mirror). Absent: at once. */
+  readonly eventLagMsMax?: number | undefined;
   readonly nowMs: number;
   readonly random: Random;
   readonly coverage: Coverage;
@@ -46,8 +48,9 @@ export class Mirror {
   /** Held bios go to the next table; else they fail. */
   noflush = true;
   defaultLeg = 0;
-  /** dm_table_event(): how often. */
-  events = 0;
+  #events = 0;
+  /** When `trigger_event` runs. Failures before that share its event. */
+  #eventAtMs = Number.POSITIVE_INFINITY;
   readonly legs: TableLegs;
   readonly #places: readonly number[];
   readonly #errorTypes: number[];
@@ -73,6 +76,19 @@ export class Mirror {
   /** The worker has nothing to do, as far as it knows: what flush_workqueue() waits for. */
   get isIdle(): boolean {
     return !this.#working && !this.#woken;
+  }
+
+  /** dm_table_event(): how often. */
+  get events(): number {
+    if (this.#io.nowMs >= this.#eventAtMs) {
+      this.#eventAtMs = Number.POSITIVE_INFINITY;
+      this.#events++;
+    }
+    return this.#events;
+  }
+
+  set events(count: number) {
+    this.#events = count;
   }
 
   /** When the worker wakes up by itself. */
@@ -347,8 +363,15 @@ export class Mirror {
     const types = this.#errorTypes[leg] as number;
     this.#errorTypes[leg] = types | type;
     if (!this.#handlesErrors || (types & type) !== 0) return;
-    this.events++;
+    this.#scheduleEvent();
     if (leg === this.defaultLeg && this.inSync && this.#validLeg >= 0) this.defaultLeg = this.#validLeg;
+  }
+
+  #scheduleEvent(): void {
+    const { eventLagMsMax, nowMs, random } = this.#io;
+    this.events += eventLagMsMax === undefined ? 1 : 0;
+    if (eventLagMsMax !== undefined)
+      this.#eventAtMs = Math.min(this.#eventAtMs, nowMs + random.next() * eventLagMsMax);
   }
 
   /** do_failures() */

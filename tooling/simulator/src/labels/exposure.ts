@@ -1,4 +1,5 @@
 import type { Table } from '../dead-legs/table.js';
+import { excuse } from '../excuses.js';
 import type { OperatorSite } from './operator.js';
 
 /** A daemon tries a failed write of the log again each second, and a device that it could not read after 10 s. */
@@ -27,18 +28,21 @@ export class Exposure {
       const { table } = mapper;
       if (table === null) continue;
       // Such a kernel writes even if the log fails. Only the lost state had those marks.
-      ledger.isAllWritten ||= ledger.isStateLost && !table.line.endsWith('handle_errors');
+      ledger.isAllWritten ||=
+        ledger.isStateLost && !table.line.endsWith('handle_errors') && excuse('all-written');
       if (harm.sound.length === 0 && table.paths[0]?.works === false) {
         this.#failedAtMs.set(table, nowMs);
         // A log that can read neither its copies nor its state calls all regions dirty.
-        ledger.isAllWritten ||= kernel.suspended || (daemon?.running == null && ledger.isStateLost);
+        ledger.isAllWritten ||=
+          (kernel.suspended || (daemon?.running == null && ledger.isStateLost)) && excuse('all-written');
       }
       const lacksWitness = machine.witnessFile.fails || otherDisks.some(({ worksForAll }) => !worksForAll);
       const lacksCopy = lacksWitness || (hosts.length > 1 && harm.sound.length === 0);
       const isFailing = hosts.some((host) => host.mapper.table?.paths.some(({ works }) => !works));
       // Nothing shows a reconnecting clusterd that the leg which it cannot read has no later marks.
       const isUnproven = hosts.length > 1 && isFailing && (lacksWitness || otherDisks.length === 0);
-      ledger.isAllWritten ||= isUnproven && ledger.isStateLost && kernel.wide.reconnecting > 0;
+      ledger.isAllWritten ||=
+        isUnproven && ledger.isStateLost && kernel.wide.reconnecting > 0 && excuse('all-written');
       if (lacksCopy && kernel.live?.inSync === false && isFailing) this.#failedAtMs.set(table, nowMs);
       if (lacksWitness && (this.isUncovered || this.#failedAtMs.has(table)))
         this.#failedAtMs.set(table, nowMs);
@@ -48,7 +52,7 @@ export class Exposure {
       ledger.checkDisks();
       this.isUncovered = false;
     } catch (error) {
-      if (!isExcused) throw error;
+      if (!isExcused || !excuse('unlogged-write')) throw error;
       this.isUncovered = true;
     }
   }

@@ -3,7 +3,6 @@ import { absentOf } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import { CommandFailure } from '@dmlog/mirrors';
 import { DmsetupError } from '../dead-legs/dmsetup.js';
-import type { Harm } from '../dead-legs/harm.js';
 import { SimulationFailure } from '../failure.js';
 import { EMPTY } from '../legs.js';
 import { LabelledDisk, OLD_DATA } from './disk.js';
@@ -13,7 +12,6 @@ import type { LabelSite } from './site.js';
 
 export interface OperatorSite extends LabelSite {
   readonly hosts: readonly LabelHost[];
-  readonly harm: Harm;
   /** The disks have been on another machine. */
   readonly hasMoved: boolean;
   /** A forced start tells no witness on another machine, so the operator deletes those. */

@@ -2,6 +2,7 @@ import type { Layout } from '@dmlog/legs/internal';
 import {
   ALL_FAULTS,
   allFaultsOf,
+  eventLagOf,
   LARGE_HOT_BYTES,
   type LegParameters,
   meetsDegradedLosses,
@@ -122,6 +123,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     steps: steps ?? fullStepsOf(clustered),
     load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
     waitsForHeat,
+    eventLagMsMax: eventLagOf(seed),
     losesStateAlone: !losesStates(seed) && !meetsDrops(seed),
     shares: random.pick([
       { reads: 0.4, fsyncs: 0.3 },

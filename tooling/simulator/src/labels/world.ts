@@ -7,6 +7,7 @@ import { LinkFaults } from '../dead-legs/link-faults.js';
 import { LostCaches } from '../dead-legs/lost-caches.js';
 import { networkOf } from '../dead-legs/network.js';
 import { drawFrom } from '../drawn-crypto.js';
+import { excuse } from '../excuses.js';
 import { asFailure, SimulationFailure } from '../failure.js';
 import { FLUSH } from '../kernel/bio.js';
 import { EMPTY } from '../legs.js';
@@ -177,7 +178,7 @@ export class LabelWorld implements FaultSite {
       while (this.stepNumber < parameters.steps) {
         random.begin(++this.stepNumber);
         if (only?.has(this.stepNumber) === false) continue;
-        if (this.ledger.lostCache === null) await this.#drawFaults();
+        if (this.ledger.lostCache === null || !excuse('lost-cache-witness')) await this.#drawFaults();
         if (parameters.firstRegionCount !== undefined) await this.#drawGrowth();
         if (random.chance(REST_CHANCE)) this.#restUntilMs = this.nowMs + REST_MS;
         const isResting = this.nowMs < this.#restUntilMs;
@@ -329,8 +330,8 @@ export class LabelWorld implements FaultSite {
     }
     if (host.daemon === null) return host.startDaemon();
     if (host.daemon.running === null || host.command !== null || mapper.isBusy || host.isGoing) return;
-    // A cluster manager starts nothing before a lost node is fenced.
-    if (!mapper.exists && (this.#isRingForming || this.#hasUnfencedNode)) return;
+    if (!mapper.exists && (this.#isRingForming || (this.#hasUnfencedNode && excuse('start-before-fence'))))
+      return;
     if (kernel.live === null || mapper.lacksOuter) {
       if (this.random.chance(START_CHANCE)) await this.operator.up(host);
     } else if (!kernel.suspended) {
@@ -398,7 +399,7 @@ export class LabelWorld implements FaultSite {
     );
     for (const host of this.hosts.length > 1 ? this.hosts : []) {
       const region = host.mapper.isOpen && host.kernel.live?.inSync === false ? free.pop() : undefined;
-      if (region !== undefined) host.submit(region, true);
+      if (region !== undefined && excuse('idle-kernel')) host.submit(region, true);
     }
   }
 

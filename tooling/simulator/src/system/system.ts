@@ -48,6 +48,8 @@ export interface System {
   readonly mapperUuids: ReadonlyMap<string, string>;
   /** Absent: the legs are bare. */
   readonly labelled?: LabelledSystem;
+  /** See `MirrorIo`. */
+  readonly eventLagMsMax?: number | undefined;
   readonly nodeId: number;
   readonly bootId: string;
   readonly random: Random;

@@ -1,0 +1,76 @@
+/**
+ * Checks that the simulator waives, and faults that it withholds. `simulate --without <name>` shows what
+ * happens without an excuse.
+ */
+
+import { isHarsh } from './families.js';
+
+/** No mirror can do better, or no mirror with a userspace log. */
+const FORCED = {
+  'unfenced-read': 'Nothing stops a node that the others have lost from reading.',
+  'unfenced-write':
+    'Without fencing such a node can write late, and only it knows. So it does not die before it is back.',
+  'last-core-member': 'A core log is only in memory. Its last member stays, and the power is not cut.',
+  'reconnect-death':
+    'The kernel takes a failed reconnect for "not in sync" (userspace_do_request). No daemon dies in one.',
+  'exchanged-disk': 'No log can know of a disk that was exchanged before a table is resumed on it.',
+  'lost-cache-read': 'A leg that has lost its cache returns old data before its error has arrived.',
+  'lost-cache-witness':
+    'A leg reports a lost cache once. If that report dies, nothing shows which leg is right. So no fault follows before the next table.',
+  'no-handle-errors': 'Without `handle_errors` the kernel acknowledges what has failed, and tells no log.',
+  'nameless-disks':
+    'Nothing tells bare disks without an identity apart. The operator knows which was used last.',
+  'lost-block': 'A block that no complete leg can read is gone. The daemon has reported it.',
+  'survivor-death': 'The last leg does not die for good between its test and the record of the drop.',
+  'default-leg-read':
+    'After a failed write the kernel reads that region from its first leg without asking the log, even if that leg is dead.',
+} as const;
+
+/** Faults of the product that md lacks, and gaps of the model. Each is to be mended, and its excuse removed. */
+const OPEN = {
+  'missed-write': 'Without failover, a returning kernel may read a leg that the others did not write.',
+  'released-write': 'Without failover, a kernel writes one leg at a suspend, or below its hint.',
+  'late-image-write':
+    "A lost writer's last write can clean a region on the image for some seconds, also with fencing.",
+  'log-fails-at-start':
+    "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
+  'idle-kernel': 'An idle kernel asks for no work, so the operator causes I/O.',
+  'start-before-fence':
+    'A founder knows no lost members. So no mirror starts before the fencing, as under Pacemaker.',
+  'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
+  'cache-lost-in-halt':
+    "If a leg loses its cache in a cluster's halt, only a node's report asks for its full copy. The image may be clean.",
+  'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
+  'unlogged-write':
+    'The kernel writes a lone labelled leg though its log fails. No fault comes until the daemon can have retried.',
+  'all-written':
+    'A labelled mirror takes all regions for written if its state is lost while its log cannot be read.',
+  'second-fault': 'I/O may fail from the second fault on, even if a complete leg is left.',
+} as const;
+
+/** The product needs these no more, and harsh seeds are played without them. The other seeds keep their course. */
+const RETIRED = {
+  'last-disk-member': 'Without failover, the last two members of a disk log lose no daemon or machine.',
+} as const;
+
+export type Excuse = keyof typeof FORCED | keyof typeof OPEN | keyof typeof RETIRED;
+export const EXCUSES = Object.keys({ ...FORCED, ...OPEN, ...RETIRED }) as Excuse[];
+export const kindOf = (name: Excuse): string =>
+  name in FORCED ? 'forced' : name in OPEN ? 'open' : 'retired';
+
+/** A thread plays one run at a time. */
+let run = { withheld: [] as readonly Excuse[], used: new Set<Excuse>() };
+
+/** Returns the set that collects the excuses of the run that begins now. */
+export function beginExcuses(seed: number, withheld: readonly Excuse[]): ReadonlySet<Excuse> {
+  const retired = isHarsh(seed) ? EXCUSES.filter((name) => name in RETIRED) : [];
+  run = { withheld: [...withheld, ...retired], used: new Set() };
+  return run.used;
+}
+
+/** Call it last in a condition, when all else calls for the excuse. False: this run is played without it. */
+export function excuse(name: Excuse): boolean {
+  if (run.withheld.includes(name)) return false;
+  run.used.add(name);
+  return true;
+}
