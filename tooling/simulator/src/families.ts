@@ -26,8 +26,12 @@ export function familyOf(seed: number): Family {
 
 export const meetsAllFaults = (seed: number): boolean => familyOf(seed).startsWith('all faults');
 
+/** Whether the seed's number within its family is above `after`, and `last` at most. */
+export const isInBand = (seed: number, after: number, last: number): boolean =>
+  seed % 1_000_000 > after && seed % 1_000_000 <= last;
+
 /** In these seeds of each family, retired excuses do not hold, and with failover the kernel's events come late. */
-export const isHarsh = (seed: number): boolean => seed % 1_000_000 > 440_000 && seed % 1_000_000 <= 500_000;
+export const isHarsh = (seed: number): boolean => isInBand(seed, 440_000, 500_000);
 
 /** Seed `n` of the first family, and the seeds that go with it: each other family plays a quarter as many. */
 export function seedsOfRound(n: number): number[] {

@@ -84,7 +84,7 @@ export class TableStarts {
   async #judgeUnread({ uuid }: WatchedMirror, disk: DiskLog, doubt: ImageDoubt): Promise<ImageDoubt> {
     const { dmsetup, logger } = this.#init;
     const start = { uuid, why: doubt.reason, rightFirst: null, awaitsLog: true };
-    const isRemoved = !disk.hasLostState && (await stopStart(dmsetup, logger, start, true));
+    const isRemoved = !disk.hasLostState && (await stopStart(dmsetup, logger, start));
     return isRemoved ? doubt : { ...doubt, awaitsLog: true };
   }
 

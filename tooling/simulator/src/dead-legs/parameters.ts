@@ -1,4 +1,4 @@
-import { familyOf, isHarsh, meetsAllFaults } from '../families.js';
+import { familyOf, isHarsh, isInBand, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
@@ -164,8 +164,7 @@ function withHotExtents(world: LegParameters, random: Random, steps: number | nu
 }
 
 /** In these seeds of each family, a mirror of three legs also loses caches while it is degraded or reloaded. */
-export const meetsDegradedLosses = (seed: number): boolean =>
-  seed % 1_000_000 > 401_000 && seed % 1_000_000 <= 420_000;
+export const meetsDegradedLosses = (seed: number): boolean => isInBand(seed, 401_000, 420_000);
 
 function withDegradedLosses(world: LegParameters, random: Random): LegParameters {
   return {
@@ -232,8 +231,7 @@ function withDeadLocalLog(world: LegParameters, random: Random, steps: number | 
 }
 
 /** In these seeds of each family, a clustered or labelled mirror grows. */
-export const meetsGrowth = (seed: number): boolean =>
-  seed % 1_000_000 > 420_000 && seed % 1_000_000 <= 440_000;
+export const meetsGrowth = (seed: number): boolean => isInBand(seed, 420_000, 440_000);
 
 export const eventLagOf = (seed: number): number | undefined => (isHarsh(seed) ? 20 : undefined);
 

@@ -80,10 +80,7 @@ export class Mirror {
 
   /** dm_table_event(): how often. */
   get events(): number {
-    if (this.#io.nowMs >= this.#eventAtMs) {
-      this.#eventAtMs = Number.POSITIVE_INFINITY;
-      this.#events++;
-    }
+    this.#raiseDueEvent();
     return this.#events;
   }
 
@@ -369,9 +366,15 @@ export class Mirror {
 
   #scheduleEvent(): void {
     const { eventLagMsMax, nowMs, random } = this.#io;
-    this.events += eventLagMsMax === undefined ? 1 : 0;
-    if (eventLagMsMax !== undefined)
-      this.#eventAtMs = Math.min(this.#eventAtMs, nowMs + random.next() * eventLagMsMax);
+    this.#raiseDueEvent();
+    if (eventLagMsMax === undefined) this.#events++;
+    else this.#eventAtMs = Math.min(this.#eventAtMs, nowMs + random.next() * eventLagMsMax);
+  }
+
+  #raiseDueEvent(): void {
+    if (this.#io.nowMs < this.#eventAtMs) return;
+    this.#eventAtMs = Number.POSITIVE_INFINITY;
+    this.#events++;
   }
 
   /** do_failures() */

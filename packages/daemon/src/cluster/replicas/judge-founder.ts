@@ -140,10 +140,11 @@ async function unnamedPulled(
   { devices = [] }: ImageSubject,
   coordinator: LegCoordinator | null,
 ): Promise<string[]> {
+  if (coordinator === null) return [];
   const pulled: string[] = [];
   for (const { identity, deviceNumber } of devices) {
     const number = deviceNumber ?? '';
-    if (identity === null && (await coordinator?.devices.search.look(number).catch(() => null)) === null)
+    if (identity === null && (await coordinator.devices.search.look(number).catch(() => null)) === null)
       pulled.push(number);
   }
   return pulled;
