@@ -30,7 +30,7 @@ import { LogConstructor } from './logs/construct.js';
 import { LocalLogs, type LogTypes } from './logs/local-logs.js';
 import { LocalReloads } from './logs/local-reloads.js';
 import { LogFactory } from './logs/log-factory.js';
-import { LostLogs } from './logs/lost-logs.js';
+import { isOfResumedTable, LostLogs } from './logs/lost-logs.js';
 import { drainLegIo } from './logs/pending-io.js';
 import { LogRestorer } from './logs/restore.js';
 import { openRequestTransport } from './process/transport.js';
@@ -329,7 +329,7 @@ class Daemon implements RunningDaemon {
       this.#start.onServing?.();
       this.#factory.begun();
       this.#health?.start();
-      const served = [...this.#dispatcher.logs.entries()].filter(([, log]) => log.awaitsReconnect !== true);
+      const served = [...this.#dispatcher.logs.entries()].filter(([, one]) => isOfResumedTable(one));
       this.#lostLogs?.start([...this.#restorer.unserved, ...served.map(([, { name }]) => name.uuid)]);
     });
     if (pendingAround !== null)

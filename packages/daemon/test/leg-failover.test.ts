@@ -5,6 +5,7 @@ import type { TableLock } from '@dmlog/mirrors/internal';
 import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { firstEvents } from '../src/devices/mirror-events.js';
 import { stopStart } from '../src/failover/block-stale-start.js';
 import { LegFailover } from '../src/local-failover/leg-failover.js';
 import { TableEvents } from '../src/local-failover/table-events.js';
@@ -272,6 +273,33 @@ describe('an fsync that a leg fails', () => {
       expect(poll.hasFailed).toBe(isCertain);
     }
     poll.close();
+  });
+
+  it('is known to the RESUME of a reconnect that comes during the first check', async () => {
+    const device = { name: 'm', events: 7 };
+    const poll = new TableEvents({ isLive: true, mayKnowSync: false, failed: () => {} });
+    const seen = firstEvents(device);
+    const find = async () => {
+      await new Promise((resolve) => setTimeout(resolve, 50));
+      return async () => ({ ...device, events: 8 });
+    };
+    const starts = [0, 1].map(() => poll.start(find, seen).then(() => poll.hasFailed));
+    await vi.advanceTimersByTimeAsync(50);
+    expect(await Promise.all(starts)).toEqual([true, true]);
+    poll.close();
+  });
+
+  it('costs its leg also if the kernel reconnects while the drop waits for the table lock', async () => {
+    const freeAt = performance.now() + 1500;
+    const { machine, failover } = setUp(undefined, '', () => (performance.now() < freeAt ? null : () => {}));
+    machine.letters = 'DA';
+    const watched = new FakeMirror([leg(0), leg(1)]);
+    failover.suspect(watched);
+    for (let round = 0; round < 100; round++) {
+      await vi.advanceTimersByTimeAsync(30);
+      failover.resumed(watched);
+    }
+    expect(machine.did).toContain('resume --noflush m');
   });
 
   it('costs that leg its place, though the kernel calls it alive again', async () => {

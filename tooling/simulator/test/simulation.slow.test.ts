@@ -332,6 +332,8 @@ const STORY_SEEDS = [
   7_981_339,
   // The last member dies under a held table, and the operator forces a start.
   7_750_799,
+  // The state of a core log is lost while the kernel holds a failed write, and has no request.
+  13_440_298,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

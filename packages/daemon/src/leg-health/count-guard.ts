@@ -6,6 +6,12 @@ import type { LateAnswers } from '../requests/served.js';
 /** A work queue raises the event of a failed leg (dm-raid1.c, fail_mirror). On a busy processor that takes time. */
 const EVENT_LAG_MS = 100;
 
+/** A busy machine can make a check late, and `dmsetup status` should not show a short count for that. */
+const LATE_CHECKS_MAX = 5;
+
+/** How a search for failed legs has ended. It says nothing about the legs. */
+export type LegCheck = 'done' | 'late' | 'failed';
+
 interface GuardedTable extends LateAnswers {
   readonly regionCount: number;
   /** Absent: the legs' writes cannot be counted. */
@@ -14,8 +20,8 @@ interface GuardedTable extends LateAnswers {
   readonly count: () => number | null;
   /** The kernel's worker has not received a full count yet. */
   readonly awaitsFullCount: () => boolean;
-  /** Looks for failed legs, and resolves with false if that was not possible. Null: the legs are not watched. */
-  readonly check: () => Promise<boolean> | null;
+  /** Looks for failed legs. Null: the legs are not watched. */
+  readonly check: () => Promise<LegCheck> | null;
   readonly mayHaveFailedLeg: () => boolean;
   /** Called before a count is sent. */
   readonly onCount: (count: number) => void;
@@ -55,18 +61,19 @@ export class CountGuard {
   /** For a GET_SYNC_COUNT to a log that is in sync. True: it is answered from here. */
   takes(seq: number, port: number): boolean {
     const checking = this.#check();
-    void checking?.then(async (isChecked) => {
+    void checking?.then(async (first) => {
+      const isChecked = first !== 'failed';
       const isDue = isChecked && this.#mayMissEvent;
-      this.#answer(seq, port, isDue ? await this.#checkAgain() : isChecked);
+      this.#answer(seq, port, isDue ? await this.#checkAgain(first) : isChecked);
     });
     return checking !== null;
   }
 
   /** An fsync that is under way at the end of a resync may fail just before the kernel erases the letters. */
-  #check(): Promise<boolean> | null {
+  #check(): Promise<LegCheck> | null {
     const { check, writeCounters } = this.#table;
     if (!this.endsResync || writeCounters === undefined) return check();
-    return awaitLegWrites(writeCounters).then(() => check() ?? true);
+    return awaitLegWrites(writeCounters).then(() => check() ?? 'done');
   }
 
   /** Before its first count, the kernel has written nothing to a table that begins in sync. */
@@ -75,11 +82,13 @@ export class CountGuard {
     return (this.#hasResynced || !awaitsFullCount()) && !mayHaveFailedLeg();
   }
 
-  /** The request may have overtaken the event of the failure that caused it. */
-  async #checkAgain(): Promise<boolean> {
+  /** The request may have overtaken the event of the failure that caused it. False: that cannot be ruled out. */
+  async #checkAgain(first: LegCheck): Promise<boolean> {
     const { check, writeCounters } = this.#table;
-    const isInDoubt = writeCounters !== undefined && (await mayHoldWrite(writeCounters, EVENT_LAG_MS));
-    return (isInDoubt ? check() : null) ?? true;
+    const mayHold = writeCounters !== undefined && (await mayHoldWrite(writeCounters, EVENT_LAG_MS));
+    let last = mayHold ? 'late' : first;
+    for (let round = 0; last === 'late' && round < LATE_CHECKS_MAX; round++) last = (await check()) ?? 'done';
+    return last === 'done';
   }
 
   #answer(seq: number, port: number, isChecked: boolean): void {

@@ -4,6 +4,11 @@ import type { MapperDevice } from '../devices/mapper-control.js';
 /** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
 export const EVENT_CHECK_MS_MAX = 200;
 
+export async function endsWithin(check: Promise<void>, milliseconds: number): Promise<boolean> {
+  const ended = check.then(() => true);
+  return (await withTimeout(ended, milliseconds)) ?? false;
+}
+
 interface PolledTable {
   /** The table is live, and its device can be read. */
   readonly hasEvents: () => boolean;
@@ -39,9 +44,9 @@ export class EventPoll {
     if (!this.#isClosed) setTimeout(() => void this.poll(), POLL_MS.progress).unref();
   }
 
-  /** Resolves when all events until now are judged, or after {@link EVENT_CHECK_MS_MAX}. */
-  checkNow(): Promise<void> {
-    return withTimeout(this.#check(), EVENT_CHECK_MS_MAX);
+  /** Resolves with true when all events until now are judged, or with false after {@link EVENT_CHECK_MS_MAX}. */
+  checkNow(): Promise<boolean> {
+    return endsWithin(this.#check(), EVENT_CHECK_MS_MAX);
   }
 
   close(): void {

@@ -1,9 +1,8 @@
-import { withTimeout } from '@dmlog/base';
 import type { DiskLog } from '@dmlog/log';
 import { isCopying } from '@dmlog/log/internal';
 import { findEvents, mapperControl } from '../devices/live-mirror.js';
 import { isSyncEventDue } from '../devices/mirror-events.js';
-import { EVENT_CHECK_MS_MAX } from '../leg-health/event-poll.js';
+import { EVENT_CHECK_MS_MAX, endsWithin } from '../leg-health/event-poll.js';
 import { type Polled, TableEvents } from './table-events.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
@@ -59,14 +58,14 @@ export class LegStatusWatch {
     return this.showsFailure || this.#areDue;
   }
 
-  /** Resolves when {@link mayShowFailure} is up to date, or after a short time. Null: events are not watched. */
-  check(): Promise<unknown> | null {
+  /** Resolves with true when {@link mayShowFailure} is up to date, or soon with false. Null: events are not watched. */
+  check(): Promise<boolean> | null {
     const { disk, mirror } = this.#init;
     if (this.#areDue && this.#starting !== null)
-      return withTimeout(this.#starting, disk === null ? CORE_START_MS_MAX : EVENT_CHECK_MS_MAX);
+      return endsWithin(this.#starting, disk === null ? CORE_START_MS_MAX : EVENT_CHECK_MS_MAX);
     if (this.#events.isPolling) return this.#events.checkNow();
     // A restored core log may not know yet that its table is the live one.
-    return this.#areDue && disk === null && mirror.isLive ? Promise.resolve() : null;
+    return this.#areDue && disk === null && mirror.isLive ? Promise.resolve(true) : null;
   }
 
   /** A leg of a table with several legs has failed, and the letters will be read. */
@@ -82,7 +81,7 @@ export class LegStatusWatch {
   }
 
   /**
-   * Begins to poll the mirror's events.
+   * Begins to poll the mirror's events. The RESUME of a reconnect calls it again, perhaps before the first check.
    *
    * @param below resolves with a device that the mirror holds, or with null if it has no leg to lose.
    */

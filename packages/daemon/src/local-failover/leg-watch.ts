@@ -53,10 +53,11 @@ export class LegWatch implements Suspicion {
     this.isSuspect = true;
   }
 
-  /** A suspicion that concerned the previous table is dropped. */
+  /** A suspicion that concerned the previous table is dropped. A reconnect resumes the same table. */
   follow(mirror: WatchedMirror): void {
-    this.mirror = mirror;
     this.#changer.isStuck = false;
+    if (this.mirror === mirror) return;
+    this.mirror = mirror;
     this.isSuspect = false;
     this.onNoFailure = null;
   }

@@ -3,6 +3,7 @@ import { type EventCounts, isSyncEventDue, judgeEvents } from '../devices/mirror
 import { EventPoll } from '../leg-health/event-poll.js';
 import type { TableFacts } from './table-facts.js';
 
+type FindEvents = () => Promise<(() => Promise<MapperDevice>) | null>;
 type KeptEvents = Pick<TableFacts, 'quietEvents' | 'recordQuietEvents'>;
 
 export interface Polled {
@@ -29,7 +30,7 @@ export class TableEvents {
   readonly #poll: EventPoll;
   #read: (() => Promise<MapperDevice>) | null = null;
   #lastRead: Promise<MapperDevice | null> = Promise.resolve(null);
-  #hasStarted = false;
+  #started: Promise<void> | null = null;
   #seen: EventCounts = [0, 0];
   /**
    * All regions were in sync at the first check. So an event before the next poll may be just the sync event.
@@ -57,13 +58,16 @@ export class TableEvents {
   }
 
   /**
-   * Resolves after the first check. Later calls do nothing. Never rejects.
+   * Only the first call begins to poll. Each call resolves after the first check, and never rejects.
    *
    * @param seen the events that were judged already, if that is known.
    */
-  async start(find: () => Promise<(() => Promise<MapperDevice>) | null>, seen?: EventCounts): Promise<void> {
-    if (this.#hasStarted) return;
-    this.#hasStarted = true;
+  start(find: FindEvents, seen?: EventCounts): Promise<void> {
+    this.#started ??= this.#start(find, seen);
+    return this.#started;
+  }
+
+  async #start(find: FindEvents, seen?: EventCounts): Promise<void> {
     this.#seen = seen ?? this.#seen;
     this.#read = await find().catch(() => null);
     if (this.#read === null) return;
@@ -72,12 +76,12 @@ export class TableEvents {
   }
 
   /** See `EventPoll.checkNow`. */
-  checkNow(): Promise<void> {
+  checkNow(): Promise<boolean> {
     return this.#poll.checkNow();
   }
 
   close(): void {
-    this.#hasStarted = true;
+    this.#started ??= Promise.resolve();
     this.#poll.close();
   }
 

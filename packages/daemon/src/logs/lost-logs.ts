@@ -12,7 +12,6 @@ import {
   innerUuid,
   isClustered,
   isLabelled,
-  logDeviceOf,
   logUuidOf,
   parseDevices,
 } from '@dmlog/device-mapper/internal';
@@ -20,6 +19,7 @@ import { hasMapperDevices, mapperUuidsIn } from '@dmlog/mirrors/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { closeStore } from '../devices/opened-store.js';
+import type { Served } from '../requests/served.js';
 import { refuseLongText } from './ctr-checks.js';
 import type { LogFactory } from './log-factory.js';
 
@@ -32,9 +32,13 @@ interface LostLogsInit {
   readonly logger: Logger;
 }
 
+/** False: the mirror may have a live table beside this one, whose log is lost. */
+export const isOfResumedTable = ({ log, awaitsReconnect }: Served): boolean =>
+  log.state !== 'constructed' && awaitsReconnect !== true;
+
 /**
- * Makes the kernel reconnect to disk logs whose runtime state is lost. It does so only when it
- * has a request, and direct reads and hot writes cause none. Nothing would watch their legs meanwhile.
+ * Makes the kernel reconnect to logs whose runtime state is lost. It does so only when it has a request. Direct
+ * reads, hot writes and writes that it holds cause none. Nothing would watch their legs meanwhile.
  */
 export class LostLogs {
   readonly #init: LostLogsInit;
@@ -78,12 +82,13 @@ export class LostLogs {
   /** The status of a mirror whose log is refused would never end, and would keep its table from being replaced. */
   async #canServe({ lengthSectors, log }: MirrorLine): Promise<boolean> {
     const { hasCluster, factory } = this.#init;
-    if (logDeviceOf(log) === null || (isClustered(log) && !hasCluster)) return false;
+    if (isClustered(log) && !hasCluster) return false;
     if (isLabelled(log)) return true;
     const text = [lengthSectors, log.type, ...log.args].join(' ');
     try {
       refuseLongText(text);
-      closeStore(await factory.openUnshared(factory.parse(text), true));
+      const parameters = factory.parse(text);
+      if (parameters.device !== null) closeStore(await factory.openUnshared(parameters, true));
       return true;
     } catch {
       return false;

@@ -2,7 +2,7 @@ import type { ClusteredLog } from '@dmlog/cluster';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { isSyncEventDue, judgeEvents, legFailure, takeLegFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
-import { CountGuard } from '../../leg-health/count-guard.js';
+import { CountGuard, type LegCheck } from '../../leg-health/count-guard.js';
 import { DelayedEventCheck } from '../../leg-health/delayed-event-check.js';
 import { EndCheck } from '../../leg-health/end-check.js';
 import { EventPoll } from '../../leg-health/event-poll.js';
@@ -76,7 +76,7 @@ export class LegEvents {
         writeCounters: legs?.writeCounters?.bind(legs),
         count: () => (log.hasFullCount ? regionCount : null),
         awaitsFullCount: () => isSyncEventDue(log.daemonValues),
-        check: () => this.#poll.checkNow().then(() => !this.#areLettersDue || this.#checkLetters()),
+        check: () => this.#check(),
         mayHaveFailedLeg: () => log.replica.mayHaveLostWrites,
         onCount: (count) => {
           if (count === regionCount) log.tellCount();
@@ -153,6 +153,12 @@ export class LegEvents {
   get #hasEvents(): boolean {
     const { log, legs } = this.#init;
     return !this.#isClosed && legs?.mirror !== undefined && log.state === 'live';
+  }
+
+  async #check(): Promise<LegCheck> {
+    const isDone = await this.#poll.checkNow();
+    if (this.#areLettersDue) return (await this.#checkLetters()) ? 'done' : 'failed';
+    return isDone ? 'done' : 'late';
   }
 
   /** Rule: check health before resync ends. `dmsetup status` asks for the count too, and erases nothing. */
