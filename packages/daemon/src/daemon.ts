@@ -185,6 +185,9 @@ class Daemon implements RunningDaemon {
       this.#pending.count++;
       this.#dispatcher.replyLate(seq, port, Errno.EAGAIN);
     };
+    const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
+    const hasOwnMirrors = hasOwnDevices && parts.openStore === undefined;
+    const traffic = parts.legTraffic ?? (hasOwnMirrors ? legTraffic : undefined);
     this.#cluster =
       parts.openCluster?.({
         config,
@@ -193,6 +196,7 @@ class Daemon implements RunningDaemon {
         allocateImage,
         copyLimits,
         lostBlocks,
+        traffic,
         state: this.#state,
         reply: this.#dispatcher.replyLate,
         again,
@@ -216,8 +220,6 @@ class Daemon implements RunningDaemon {
     this.#stateFiles = openLegsDirectory(config, this.#failover !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
     const served = () => [...logs.entries()].map(([, log]) => log);
-    const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
-    const hasOwnMirrors = hasOwnDevices && parts.openStore === undefined;
     if (hasOwnMirrors) prepareShells();
     this.#health = hasOwnDevices ? new HealthWatch(served, lostBlocks, logger) : null;
     const logTypes: LogTypes = parts.logTypes ?? new Map();
@@ -235,7 +237,7 @@ class Daemon implements RunningDaemon {
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,
-          traffic: parts.legTraffic ?? (hasOwnMirrors ? legTraffic : undefined),
+          traffic,
           hidesFailedLeg: parts.hidesFailedLeg ?? (hasOwnMirrors ? hidesFailedLeg : undefined),
           areReadsDirect: this.#readPaths.isDirect,
           stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),

@@ -11,7 +11,12 @@ import { lostWrites } from './helpers/mirror-machine.js';
 import { sharedLeg } from './helpers/shared-leg.js';
 
 /** Halts a node for which leg b reads and fails its flush. Another node has reported the legs `failed`. */
-async function halt(names: string, failed: string[], then?: 'retest' | 'restart' | 'drop') {
+async function halt(
+  names: string,
+  failed: string[],
+  then?: 'retest' | 'restart' | 'drop',
+  peer?: Partial<Report>,
+) {
   const legs: MirrorLegs = { used: [...names].map(sharedLeg), missing: [] };
   const logger = pino({ level: 'silent' });
   const replica = { mirror: 'live', controls: {}, parameters: {} };
@@ -24,8 +29,9 @@ async function halt(names: string, failed: string[], then?: 'retest' | 'restart'
   const table = new OwnTable({ search } as unknown as NodeDevices, host, '7:0', logger);
   vi.spyOn(table, 'suspend').mockResolvedValue();
   const kept = new RuntimeRecord(join(scratchDirectory(), 'legs'), 'boot', logger);
+  const peerReports = () => (peer === undefined ? [] : [{ ...emptyReport(), ...peer }]);
   const start = (): LegFollower => {
-    const started = new LegFollower({ host, table, kept, onChange: () => {}, logger });
+    const started = new LegFollower({ host, table, kept, peerReports, onChange: () => {}, logger });
     started.receiveLegs(legs);
     return started;
   };
@@ -60,6 +66,17 @@ it('the drop has made all regions dirty, so the leg may come back', async () => 
 
 it('the last leg is not reported, or the writer could keep the dead one', async () => {
   expect(await halt('ab', ['a'])).toEqual({ halted: 'h', failed: [], lacksAll: [] });
+});
+
+it.each<[string, Partial<Report>, string[]]>([
+  ['is not flushed while another node may write', { suspended: 'g', halted: 'g' }, []],
+  ['is flushed once that node has suspended', { suspended: 'h' }, ['b']],
+  ['is flushed once an older daemon has halted', { suspended: undefined, halted: 'h' }, ['b']],
+])('in a halt a leg %s', async (_, peer, failed) => {
+  expect(await halt('ab', [], undefined, peer)).toMatchObject({
+    halted: failed.length > 0 ? 'h' : null,
+    failed,
+  });
 });
 
 const AB: MirrorLegs = { used: [...'ab'].map(sharedLeg), missing: [] };

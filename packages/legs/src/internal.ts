@@ -61,6 +61,7 @@ export {
   type Directive,
   directiveKey,
   emptyReport,
+  haveSuspended,
   type LegChangeRequest,
   LegsNote,
   type Report,

@@ -17,7 +17,7 @@ const onAll = <T>(act: (rig: Rig) => Promise<T>) => Promise.all(nodes.map(act));
 const logOf = async (rig: Rig) => ((await rig.singled.status()) as DaemonStatus).logs[0];
 
 beforeAll(async () => {
-  cluster = await bootCluster(lab(), { machines: 2, disks, modules: ['dm-flakey'] });
+  cluster = await bootCluster(lab(), { machines: 2, disks, modules: ['dm-flakey', 'dm-delay'] });
   const rigs = cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b', 'log'], CONFIG));
   nodes = (await Promise.all(rigs)) as [Rig, Rig];
 });
@@ -58,6 +58,25 @@ it('a disk with the identity of a missing leg is left alone until the operator h
   await nodes[1].ctl('leg replace m /dev/mapper/b /dev/mapper/b');
   await onAll((rig) => rig.becomes('a b in sync'));
   expect(legsEqual(disks.a, disks.c)).toBe(true);
+});
+
+it('an idle kernel continues the resync of a node that has left', async () => {
+  const [idle, leaving] = nodes;
+  const create = (rig: Rig) =>
+    rig.machine.run('dmsetup create m', {
+      input: rig.table('a', 'b').replace(/4 LVM-m disk \S+ 1024/, '3 idle clustered-core 128'),
+    });
+  await removeMirror();
+  disks.a.randomize(2);
+  await leaving.delay('b', 1500);
+  // Its first lease has all 64 regions, so the other kernel finds no work.
+  await create(leaving);
+  await expect.poll(async () => (await leaving.machine.dmStatus('m')).inSyncCount, SLOW).toBeGreaterThan(0);
+  await create(idle);
+  expect(legsEqual(disks.a, disks.b)).toBe(false);
+  await leaving.machine.run('dmsetup remove m');
+  await idle.becomes('a b in sync');
+  expect(legsEqual(disks.a, disks.b)).toBe(true);
 });
 
 it('legs that differ after a failed fsync without handle_errors are copied', async () => {

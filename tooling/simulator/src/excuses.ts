@@ -34,12 +34,9 @@ const OPEN = {
     "A lost writer's last write can clean a region on the image for some seconds, also with fencing.",
   'log-fails-at-start':
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
-  'idle-kernel': 'An idle kernel asks for no work, so the operator causes I/O.',
   'start-before-fence':
     'A founder knows no lost members. So no mirror starts before the fencing, as under Pacemaker.',
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
-  'cache-lost-in-halt':
-    "If a leg loses its cache in a cluster's halt, only a node's report asks for its full copy. The image may be clean.",
   'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
   'unlogged-write':
     'The kernel writes a lone labelled leg though its log fails. No fault comes until the daemon can have retried.',
@@ -50,6 +47,7 @@ const OPEN = {
 
 /** The product needs these no more, and harsh seeds are played without them. The other seeds keep their course. */
 const RETIRED = {
+  'idle-kernel': 'Without failover, clusterd cannot wake an idle kernel, so the operator causes I/O.',
   'last-disk-member': 'Without failover, the last two members of a disk log lose no daemon or machine.',
 } as const;
 

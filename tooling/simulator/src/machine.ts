@@ -1,6 +1,7 @@
 import { DaemonProcess } from './daemon-process.js';
 import { Device } from './device.js';
 import type { Run } from './device-host.js';
+import { excuse } from './excuses.js';
 import type { Ground } from './ground.js';
 import type { Kernel } from './kernel/kernel.js';
 import { bootKernel, type KernelShared } from './kernel/shared.js';
@@ -294,11 +295,12 @@ export class Machine {
     const { around, nodeId } = this;
     const { parameters } = around;
     const daemonNow = () => around.nowMs() + this.#clockOffsetMs;
+    const hasTraffic = parameters.clustered ? !excuse('idle-kernel') : Boolean(parameters.disks?.flushRate);
     const ground: Ground = {
       nodeId,
       clusterNetwork: around.network,
       storage: { openStore: (path, io) => openStore(this.devices, path, io) },
-      ...(parameters.disks?.flushRate ? { trafficOf: (user) => legTraffic(this.devices, user) } : {}),
+      ...(hasTraffic ? { trafficOf: (user) => legTraffic(this.devices, user) } : {}),
       ...(parameters.disks?.flushRate && this.devices.some(({ volume }) => !volume.parameters.handlesErrors)
         ? { lettersOf: (user) => hidesFailedLeg(this.devices, user) }
         : {}),

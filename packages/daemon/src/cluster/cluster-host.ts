@@ -83,6 +83,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     onTickNeeded,
     copyLimits: daemon.copyLimits,
     lostBlocks: daemon.lostBlocks,
+    traffic: daemon.traffic ?? (() => null),
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.resetDelay(host),
     onIsolated: (uuid) => void daemon.stopDirectReads(uuid),

@@ -36,7 +36,9 @@ const Report = z.object({
   joins: z.string().nullable().optional(),
   /** The joins since whose beginning this node has checked its legs. Absent: an older daemon. */
   checkedFor: z.array(z.string()).optional(),
-  /** The last halt for which this node has suspended its mirror. */
+  /** The last halt for which this node has suspended its mirror. Absent: an older daemon. */
+  suspended: z.string().nullable().optional(),
+  /** The last halt for which it has also tested the legs. */
   halted: z.string().nullable(),
   /** Why clusterd leaves this node's table alone. */
   foreign: z.string().nullable(),
@@ -95,6 +97,7 @@ export const emptyReport = (key = ''): Report => ({
   failed: [],
   checkedFor: [],
   reaches: {},
+  suspended: null,
   halted: null,
   foreign: null,
   wish: null,
@@ -105,6 +108,14 @@ export const emptyReport = (key = ''): Report => ({
 /** Whether the node can reach the leg. Undefined: the node has not tried since the legs changed. */
 export const reachOf = (report: Report, legs: MirrorLegs, { id }: Leg): boolean | undefined =>
   report.key === keyOf(legs) ? report.reaches[id] : undefined;
+
+/**
+ * Whether the nodes with these reports have flushed their last writes for a halt. A test of the legs must wait for
+ * that: a leg reports a lost cache once, and the node that wrote would take its own flush for good. An older daemon
+ * does not wait, so its `halted` counts.
+ */
+export const haveSuspended = (reports: readonly (Report | undefined)[], haltId: string): boolean =>
+  reports.every((report) => report?.suspended === haltId || report?.halted === haltId);
 
 /** The key of the legs that each table must have. Null: no directive prescribes any. */
 export const directiveKey = (directive: Directive | null): string | null =>

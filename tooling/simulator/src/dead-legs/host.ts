@@ -250,6 +250,14 @@ export class Host implements System, MirrorIo {
 
   // The file system
 
+  /** `dmsetup status` would show all regions in sync. */
+  get hasFullCount(): boolean {
+    const logs = [...(this.daemon?.logs?.entries() ?? [])].map(([, { log }]) => log);
+    return logs.some(
+      (log) => log.state === 'live' && log.summary().inSyncCount === log.parameters.regionCount,
+    );
+  }
+
   readMirror(region: number): void {
     if (this.mapper.isOpen) this.kernel.submit(this.#begin(region, false));
   }

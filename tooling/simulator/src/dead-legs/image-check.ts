@@ -1,5 +1,4 @@
 import { readImageRecord } from '@dmlog/log';
-import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import { BLOCKS } from '../legs.js';
 import type { Disk } from './disk.js';
@@ -26,8 +25,6 @@ export class ImageCheck {
         return coverage.saw(
           `${parameters.clustered ? 'cluster' : 'local mirror'} wrote without its log device`,
         );
-      const others = legs.filter((disk) => !ledger.lostInHalt.has(disk));
-      if (areEqual(others, region) && excuse('cache-lost-in-halt')) continue;
       throw new SimulationFailure('I1', 'the legs differ, and a start would trust the clean image', {
         region,
       });

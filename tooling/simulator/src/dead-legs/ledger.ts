@@ -32,8 +32,6 @@ export class Ledger {
   isPastLimit = false;
   /** This disk has lost its cache under a table that is still live. See `LostCaches`. */
   lostCache: Disk | null = null;
-  /** The disks that have lost their cache while a node was suspended, since the mirror was last whole. */
-  readonly lostInHalt = new Set<Disk>();
   /** The disks whose path has failed since the mirror was last whole. A node's report of that outlives a reload. */
   readonly failedSinceWhole = new Set<Disk>();
   /** Regions in which some disk has had a bad sector. */
@@ -100,7 +98,6 @@ export class Ledger {
     if (!hasTableSeenFault) this.failedSinceWhole.clear();
     this.#isUnharmed = !hasTableSeenFault;
     this.wasWhole = true;
-    this.lostInHalt.clear();
     const { kind, clustered } = this.#parameters;
     // A core log is copied whole. A cluster doubts what was copied before a failed flush, or a node's death.
     if (kind === 'disk' && !clustered) for (const disk of disks) this.#settled.add(disk);

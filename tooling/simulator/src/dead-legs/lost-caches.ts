@@ -90,7 +90,6 @@ export class LostCaches {
     ledger.faultCount++;
     ledger.failedSinceWhole.add(disk);
     ledger.lostCache = disk;
-    if (hosts.length > 1 && hosts.some(({ kernel }) => kernel.suspended)) ledger.lostInHalt.add(disk);
     this.#site.onMediaFault?.(disk);
     for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
     return true;

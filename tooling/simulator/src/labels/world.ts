@@ -399,7 +399,7 @@ export class LabelWorld implements FaultSite {
     );
     for (const host of this.hosts.length > 1 ? this.hosts : []) {
       const region = host.mapper.isOpen && host.kernel.live?.inSync === false ? free.pop() : undefined;
-      if (region !== undefined && excuse('idle-kernel')) host.submit(region, true);
+      if (region !== undefined && host.hasFullCount) host.submit(region, true);
     }
   }
 

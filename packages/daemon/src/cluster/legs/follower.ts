@@ -7,6 +7,7 @@ import {
   checkedJoins,
   type Directive,
   dueToDrop,
+  haveSuspended,
   idsOf,
   keyOf,
   LEG_PROBE_MS,
@@ -47,6 +48,8 @@ interface FollowerInit {
   readonly onChange: () => void;
   /** Resolves when no read of the mirror reaches a leg directly. */
   readonly stopDirectReads?: () => Promise<void>;
+  /** The reports of the other nodes that a halt waits for. Absent: there are none. */
+  readonly peerReports?: () => readonly (Report | undefined)[];
   readonly logger: Logger;
 }
 
@@ -161,8 +164,7 @@ export class LegFollower {
     if (this.holdsReconnect(directive)) return (table) => this.#check(table, legs);
     if (mirror === 'resuming') return this.#nextInResume(directive, legs, reports);
     const key = keyOf(legs);
-    const isAwaited = halt !== null && this.report.halted !== halt.id;
-    if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id, legs, reports) : null;
+    if (halt !== null) return this.#nextInHalt(halt.id, legs, reports);
     const { followed, isHalted } = this.state;
     if (isHalted || (followed !== null && followed !== key))
       return performance.now() < this.#retryAtMs
@@ -177,6 +179,16 @@ export class LegFollower {
     if (this.isSuspect) return (table) => this.#diagnose(table, legs);
     const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
     return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
+  }
+
+  #nextInHalt(id: string, legs: MirrorLegs, reports: readonly Report[]): TableTask | null {
+    if (this.report.halted === id) return null;
+    if (this.report.suspended !== id) return (table) => this.#halt(table, id, legs, reports);
+    return this.#havePeersSuspended(id) ? () => this.#testSurvivors(id, legs, reports) : null;
+  }
+
+  #havePeersSuspended(haltId: string): boolean {
+    return haveSuspended(this.#init.peerReports?.() ?? [], haltId);
   }
 
   #nextInResume(
@@ -228,6 +240,7 @@ export class LegFollower {
   async #admit(table: SeenTable, legs: MirrorLegs, toDrop: Leg[] = []): Promise<void> {
     const fit = fitOf(table, legs);
     this.#admissions++;
+    this.report.suspended = null;
     if (toDrop.length > 0) await this.#refuse(table, legs, toDrop);
     else if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
     else if (fit === 'other' || (await this.#isOfOtherDisks(table, legs))) await this.#refuse(table, legs);
@@ -265,19 +278,29 @@ export class LegFollower {
   async #halt(table: SeenTable, id: string, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const admissions = this.#admissions;
     await this.#suspend(table);
+    // A table that was admitted meanwhile may be live. The next turn suspends it.
+    if (admissions !== this.#admissions) return;
     // The writer waits until this node's marks are gone.
-    if (admissions === this.#admissions && this.state.isHalted) this.#init.host.foundSuspended();
-    // Rule: the survivor proves that it works.
+    if (this.state.isHalted) this.#init.host.foundSuspended();
+    this.report.suspended = id;
+    this.#retryAtMs = 0;
+    if (!this.#havePeersSuspended(id)) return;
+    // The other nodes test at the same time.
+    this.#init.onChange();
+    await this.#testSurvivors(id, legs, reports);
+  }
+
+  /** Rule: the survivor proves that it works. */
+  async #testSurvivors(id: string, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
+    const admissions = this.#admissions;
     const toDrop = dueToDrop(legs, [...reports, this.report]);
     const unflushed: Leg[] = [];
     const away = await this.reporter.probe(without(legs.used, toDrop), (leg) => unflushed.push(leg));
-    // Another node may have had writes in such a leg's cache, and its own flush succeeds.
+    // A suspend that found no daemon has left its writes in such a leg's cache.
     if (unflushed.length > 0 && canSpare(legs, [...this.report.failed, ...idsOf([...toDrop, ...away])])) {
       this.#init.onChange();
       this.reporter.recordUnflushed(idsOf([...toDrop, ...unflushed]), idsOf(unflushed));
     }
-    this.#retryAtMs = 0;
-    // A table that was admitted meanwhile may be live. The next turn suspends it.
     if (admissions === this.#admissions) this.report.halted = id;
   }
 

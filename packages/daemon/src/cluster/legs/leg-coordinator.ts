@@ -97,7 +97,8 @@ export class LegCoordinator {
       if (this.#isClosed) throw new Error('the log was given up');
       this.#wake();
     };
-    this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
+    const peerReports = () => this.#peerReports;
+    this.#follower = new LegFollower({ ...init, table: this.#table, onChange, peerReports });
     this.growth = new Growth({
       ...init,
       table: this.#table,
@@ -199,6 +200,14 @@ export class LegCoordinator {
   /** The reports with this node's own, which the group may not have received yet. */
   get #allReports(): Report[] {
     return [this.#follower.report, ...this.reports.values()];
+  }
+
+  get #peerReports(): (Report | undefined)[] {
+    const { state, member } = this.#init.host.replica;
+    if (state === null) return [undefined];
+    return [...state.nodes.keys()]
+      .filter((id) => id !== member?.self.nodeId)
+      .map((id) => this.reports.get(id));
   }
 
   /** A leg may have failed. */

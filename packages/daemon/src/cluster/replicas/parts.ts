@@ -7,12 +7,14 @@ import type { Reloadable } from '../../logs/reloader.js';
 import type { LateReply, Served } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
 import type { LostBlocks } from '../../resync/lost-blocks.js';
+import type { LegTraffic } from '../../resync/write-drain.js';
 import type { RuntimeState } from '../../state/runtime-state.js';
 import type { Fencing } from '../fencing/fencing.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { LegHost } from '../legs/follower.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
+import type { IdleKernel } from '../resync/idle-kernel.js';
 import type { SharedCopier } from '../resync/shared-copier.js';
 
 /** The services that all replicas of a daemon share. */
@@ -26,6 +28,8 @@ export interface ClusterParts {
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly copyLimits: CopyLimits;
   readonly lostBlocks: LostBlocks;
+  /** Null: the mirrors are not this machine's devices. */
+  readonly traffic: () => LegTraffic | null;
   /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly reply: LateReply;
@@ -67,5 +71,6 @@ export interface HostedLog extends IoTable {
   readonly log: ClusteredLog;
   readonly reads?: Served['reads'];
   readonly hot?: Served['hot'];
+  readonly kernel: IdleKernel;
   readonly copier?: SharedCopier | undefined;
 }

@@ -438,6 +438,7 @@ export class ReplicaHost {
       this.#epoch?.afterStep();
       this.#replicaIo.afterStep();
       this.claims.afterStep();
+      if (!this.io.isPaused) this.#current?.kernel.afterStep();
       this.#current?.copier?.afterStep();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();

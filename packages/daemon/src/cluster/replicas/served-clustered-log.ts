@@ -13,6 +13,7 @@ import { requestGrowth } from '../legs/growth-request.js';
 import { copySharedRegions } from '../legs/repair.js';
 import { SharedReads } from '../legs/shared-reads.js';
 import { SharedWrites } from '../legs/shared-writes.js';
+import { IdleKernel } from '../resync/idle-kernel.js';
 import { SharedCopier } from '../resync/shared-copier.js';
 import { clusterStatusOf } from './cluster-status.js';
 import { LegEvents } from './leg-events.js';
@@ -34,6 +35,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly reads: SharedReads | undefined;
   readonly hot: SharedWrites | undefined;
   readonly copier: SharedCopier | undefined;
+  readonly kernel: IdleKernel;
   readonly shared: SharedLog;
   orphans: readonly Served[] = [];
   readonly #lookup: NameLookup;
@@ -55,7 +57,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     store: ImageStore | null;
     legs: Legs | null;
     lookup: NameLookup;
-    parts: Pick<ClusterParts, 'reply' | 'replyCount' | 'copyLimits' | 'lostBlocks' | 'logger'>;
+    parts: Pick<ClusterParts, 'reply' | 'replyCount' | 'copyLimits' | 'lostBlocks' | 'traffic' | 'logger'>;
     /** The kernel does not have the log any more. */
     onDiscard: () => void;
   }) {
@@ -73,10 +75,12 @@ export class ServedClusteredLog implements Served, HostedLog {
     const { log, host, legs } = this;
     const { reply, copyLimits: limits, lostBlocks, logger } = init.parts;
     const { coordinator } = host;
+    const kernel = new IdleKernel(host, init.parts.traffic);
+    this.kernel = kernel;
     this.copier =
       coordinator === null
         ? undefined
-        : new SharedCopier({ host, coordinator, limits, lostBlocks, reply, logger });
+        : new SharedCopier({ host, coordinator, kernel, limits, lostBlocks, reply, logger });
     const labelled = this.store?.labelled;
     this.#gate =
       labelled === undefined && (coordinator === null || legs?.mayWrite === undefined)
@@ -158,6 +162,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (this.log.marksUnknown && this.#gate?.takes(view, port, effects) === true) return;
+    if (view.type === RequestType.GET_RESYNC_WORK) this.kernel.asksForWork();
     if (this.host.table === this && this.copier?.takes(view, port, effects) === true) return;
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
       this.#lookup.lookUp();
@@ -250,6 +255,7 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   #closeDevice(): void {
     this.copier?.close();
+    this.kernel.close();
     this.#events.close();
     this.store?.close();
     this.legs?.close();

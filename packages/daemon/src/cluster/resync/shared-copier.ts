@@ -4,7 +4,6 @@ import { type CopyPlan, legsForResync, suitsCopier } from '@dmlog/legs/internal'
 import type { Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../../base/logging.js';
-import { wakeMirror } from '../../devices/wake-mirror.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { LateReply, ServedCopier } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
@@ -14,7 +13,7 @@ import { BACKGROUND_RUNS, type OpenLegs, type Run, RunningCopies } from '../../r
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { CopyClaims } from './copy-claims.js';
 import { HeldQueries, type Query, type Wait } from './held-queries.js';
-import { IdleKernel, type WakeKernel } from './idle-kernel.js';
+import type { IdleKernel } from './idle-kernel.js';
 import { TableLegs } from './table-legs.js';
 
 interface CopierHost {
@@ -32,6 +31,7 @@ interface SharedCopierInit {
   readonly coordinator: Pick<LegCoordinator, 'copyPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review'>;
   readonly limits: CopyLimits;
   readonly lostBlocks: LostBlocks;
+  readonly kernel: Pick<IdleKernel, 'wake'>;
   readonly reply: LateReply;
   readonly logger: Logger;
 }
@@ -52,7 +52,6 @@ export class SharedCopier implements ServedCopier {
   readonly #init: SharedCopierInit;
   readonly #running: RunningCopies;
   readonly #queries: HeldQueries;
-  readonly #kernel: IdleKernel;
   readonly #report: CopyReport;
   #legs: TableLegs | 'closed' | 'opening' = 'closed';
   /** The identities of the legs that have failed a write. */
@@ -74,7 +73,6 @@ export class SharedCopier implements ServedCopier {
     this.#init = init;
     this.isAble = suitsCopier(parameters);
     this.#report = new CopyReport(host.uuid, logger);
-    this.#kernel = new IdleKernel(host.replica, this.#wake);
     this.#queries = new HeldQueries({
       waitOf: (query) => this.#waitOf(query),
       giveUp: (region) => copies.giveUp(region),
@@ -112,7 +110,6 @@ export class SharedCopier implements ServedCopier {
     const { type } = view;
     if (type === RequestType.POSTSUSPEND) return this.stopFor(view.seq, port, effects);
     if (type === RequestType.GET_RESYNC_WORK) {
-      this.#kernel.asksForWork();
       this.#finish();
       return false;
     }
@@ -155,7 +152,6 @@ export class SharedCopier implements ServedCopier {
     if ((isAtRest && replica.copies.left === 0) || this.#isClosed || io.isPaused) return;
     this.#queries.review();
     const claimed = this.#claim();
-    this.#kernel.afterStep();
     const plan = this.#plan;
     if (plan === null || !this.#canResync(plan)) replica.copies.release();
     if (plan !== null && this.#hasWork(plan)) this.#copy(plan, claimed);
@@ -275,7 +271,9 @@ export class SharedCopier implements ServedCopier {
     const isLast = isCopied && copies.left === run.to - run.from && !copies.isSuspending;
     if (isLast && this.#last === null && this.#queries.isEmpty && !this.#isHeld) {
       this.#last = run;
-      void this.#wake(() => this.#last === run).then(() => host.io.whenServing(() => this.#finish()));
+      void this.#init.kernel
+        .wake(() => this.#last === run)
+        .then(() => host.io.whenServing(() => this.#finish()));
       return;
     }
     if (failure !== null) this.#fail(failure);
@@ -330,13 +328,6 @@ export class SharedCopier implements ServedCopier {
     this.#legs = 'closed';
     legs.close();
   }
-
-  readonly #wake: WakeKernel = async (isNeeded) => {
-    const { host, coordinator } = this.#init;
-    // A read of a suspended mirror would keep it open.
-    const legs = await coordinator.liveLegs();
-    await wakeMirror(host.uuid, legs, 0, () => !this.#isClosed && isNeeded());
-  };
 
   #step(): void {
     if (!this.#isClosed) this.#init.host.step(() => {});
