@@ -334,6 +334,8 @@ const STORY_SEEDS = [
   7_750_799,
   // The state of a core log is lost while the kernel holds a failed write, and has no request.
   13_440_298,
+  // The log device is taken back while no leg works, and only the second leg recovers.
+  13_112_507,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

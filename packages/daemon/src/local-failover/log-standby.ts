@@ -139,7 +139,7 @@ export class LogStandby {
     if (plan.kind === 'refuse') return this.#refuse(before, subject, plan.doubt);
     // The new log would call the working legs stale.
     const dead = isInSync || subject.hidesFailures === true ? null : await doubtDeadFirst(before, subject);
-    if (dead?.rightFirst != null) return this.#refuse(before, subject, dead);
+    if (dead !== null) return this.#refuse(before, subject, dead);
     await retry(() => memory.record(plan.legs, this.#device), isOpen);
     if (!isRead) {
       this.#dropDevice(null);

@@ -49,7 +49,9 @@ export class TableStarts {
     const goesByRecord =
       doubt === null && isRead && !subject.renewal && disk.parameters.syncMode === 'default';
     if (doubt?.reason === UNREADABLE_LOG) return this.#judgeUnread(mirror, disk, doubt);
-    if (disk.hasLostState) {
+    // A new log has found that no leg works.
+    if (doubt?.areOthersComplete === true && doubt.rightFirst === undefined) this.#demote(mirror, doubt);
+    else if (disk.hasLostState) {
       // This table may have begun long ago, and is replaced instead of removed.
       if (doubt?.rightFirst !== undefined) this.#demote(mirror, doubt);
       // A record that tracks the legs keeps the others complete, whichever is first.

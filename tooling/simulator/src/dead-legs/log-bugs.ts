@@ -88,7 +88,7 @@ export const LOG_BUGS: readonly Mutation[] = [
     seed: 13_000_562,
     on: LOCAL,
     file: 'packages/daemon/src/local-failover/log-standby.ts',
-    find: 'dead?.rightFirst != null',
+    find: 'dead !== null',
     replace: 'false',
   },
   {
