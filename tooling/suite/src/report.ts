@@ -5,7 +5,7 @@ export interface TestRecord {
   readonly name: string;
   readonly state: 'passed' | 'failed' | 'skipped' | 'pending';
   readonly milliseconds: number;
-  /** Why it was skipped. */
+  /** Why it was skipped, or the start of its first error. */
   readonly note?: string | undefined;
 }
 
@@ -19,7 +19,7 @@ export function formatSeconds(milliseconds: number): string {
   return whole < 60 ? `${whole} s` : `${Math.floor(whole / 60)} min ${whole % 60} s`;
 }
 
-/** What stands under a run: why tests were skipped, which were the slowest, and how many there were. */
+/** What stands under a run: why tests were skipped, which were the slowest, which failed, and how many there were. */
 export function summaryLines(tests: readonly TestRecord[], rigFailures: readonly string[]): string[] {
   const count = (state: TestRecord['state']): number => tests.filter((test) => test.state === state).length;
   const slowest = tests
@@ -34,8 +34,17 @@ export function summaryLines(tests: readonly TestRecord[], rigFailures: readonly
     'The slowest tests:',
     ...slowest.map(({ name, milliseconds }) => `  ${formatSeconds(milliseconds).padStart(12)}  ${name}`),
     '',
+    ...failedLines(tests),
     `${count('passed')} passed, ${count('failed')} failed, ${count('skipped') + count('pending')} skipped`,
   ];
+}
+
+/** A lane prints its errors when it ends, which may be long before the end of the output. */
+function failedLines(tests: readonly TestRecord[]): string[] {
+  const lines = tests.flatMap(({ name, state, note }) =>
+    state === 'failed' ? [`  ${name}`, ...(note === undefined ? [] : [`    ${note}`])] : [],
+  );
+  return lines.length === 0 ? [] : ['Failed:', ...lines, ''];
 }
 
 /** One line for each reason. */

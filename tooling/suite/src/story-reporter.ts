@@ -74,11 +74,12 @@ const isLong = (test: TestCase): boolean => test.tags.includes(LONG_TAG);
 
 function recordOf(path: string, test: TestCase, isLeftOut: boolean): TestRecord {
   const result = test.result();
+  const error = result.errors?.[0];
   const reason = isLeftOut ? '`npm run test:long` runs it' : undefined;
   return {
     name: `${path}: ${test.fullName}`,
     state: result.state,
     milliseconds: test.diagnostic()?.duration ?? 0,
-    note: result.state === 'skipped' ? (result.note ?? reason) : undefined,
+    note: result.state === 'skipped' ? (result.note ?? reason) : error && firstLines(error.message),
   };
 }

@@ -32,7 +32,7 @@ it('says how far a run is, and how long each file took', () => {
   ]);
 });
 
-it('ends with what was skipped and why, and the ten slowest tests', () => {
+it('ends with what was skipped and why, the ten slowest tests, and each failure', () => {
   const many = Array.from({ length: 12 }, (_, i) => test(`t${i}`, { milliseconds: i * 1000 }));
   const left = ['x', 'y'].map((name) =>
     test(name, { state: 'skipped', note: 'there is no chromium', milliseconds: 0 }),
@@ -40,7 +40,7 @@ it('ends with what was skipped and why, and the ten slowest tests', () => {
   const lines = told((story) => {
     story.ended({
       path: 'a',
-      tests: [...many, ...left, test('z', { state: 'failed' })],
+      tests: [...many, ...left, test('z', { state: 'failed', note: 'expected 1 to be 2' })],
       failed: true,
       milliseconds: 1,
     });
@@ -59,6 +59,10 @@ it('ends with what was skipped and why, and the ten slowest tests', () => {
     ...[11, 10, 9, 8, 7, 6, 5, 4, 3, 2].map(
       (seconds) => `${formatSeconds(seconds * 1000).padStart(14)}  t${seconds}`,
     ),
+    '',
+    'Failed:',
+    '  z',
+    '    expected 1 to be 2',
     '',
     '12 passed, 1 failed, 2 skipped',
   ]);
