@@ -231,7 +231,7 @@ describe('the copies of a held table', () => {
     });
     const copied = Promise.all([0, 1, 2].map((region) => copies.copy(region)));
     expect(copies.isBusy).toBe(true);
-    await copied;
+    expect((await copied).map((current) => current.map(Number).join(''))).toEqual(['0111', '0111', '1111']);
     expect(copies.isBusy).toBe(false);
     expect(legs.map(({ pages }) => pages)).toEqual(['11111111', '22222222', '33333333', '23444444']);
   });

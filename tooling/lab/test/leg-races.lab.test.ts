@@ -1,6 +1,7 @@
 import { beforeAll, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
+import { get, output, put } from './direct-rig.js';
 import { type Disks, DMLOGCTL, Rig, SLOW, writeBlock } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -13,7 +14,7 @@ let rig: Rig;
 
 beforeAll(async () => {
   disks = { a: disk('4M'), b: disk('4M'), c: disk('4M'), log: disk('1M') };
-  rig = await Rig.boot(lab(), disks, ['a', 'b'], { modules: ['dm-flakey'] });
+  rig = await Rig.boot(lab(), disks, ['a', 'b', 'c'], { modules: ['dm-flakey'] });
 });
 
 /** Makes the mirror anew, with legs that the daemon has not seen fail. */
@@ -57,10 +58,32 @@ it('the daemon and dmlogctl wait for the lock, and a table with a failed leg fir
   expect(legsEqual(disks.a, disks.b)).toBe(true);
 });
 
+it.each([
+  ['works again', true, ['a', 'b']],
+  ['is dead, beside an empty leg,', false, ['a', 'b', 'c']],
+])('a table whose stale first leg %s returns the last write', async (_, isHealed, legs) => {
+  const { machine } = rig;
+  const text = `healed-${isHealed}`;
+  const table = rig.table(...legs).replace('LVM-m', text);
+  await begin(text);
+  await rig.kill('a');
+  await output(rig, put(300, text));
+  // The daemon would remove a mirror that is not open.
+  const lock = await machine.start(`${LOCK} 8</dev/mapper/m`);
+  await lock.waitFor('locked');
+  if (isHealed) await rig.heal('a');
+  try {
+    await machine.run(`dmsetup load m --table "${table}" && dmsetup resume --noflush m`);
+    expect([await output(rig, get(300)), await rig.look()]).toEqual([text, legs.join(' ')]);
+  } finally {
+    lock.kill();
+  }
+  await rig.becomes(isHealed ? 'b a in sync' : 'b c in sync');
+});
+
 it('a table without a complete leg holds the writes, and gets that leg back', async () => {
   const { machine } = rig;
   const table = await begin('lacking');
-  await rig.plug('c');
   const writers: Writer[] = [];
   const writer = await rig.write(writers);
   const lock = await machine.start(LOCK);

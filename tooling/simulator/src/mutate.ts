@@ -216,3 +216,10 @@ export const UNCHECKED_CORE_RESTART: readonly Mutation[] = [
   ),
   change('daemon/src/logs/restore.ts', 'this.#reloaded.has(uuid)', 'false'),
 ];
+
+/** A halted node tests the legs without waiting for the other nodes' suspends. */
+export const EARLY_TESTS = change(
+  'daemon/src/cluster/legs/follower.ts',
+  'this.report.suspended = id;',
+  'this.#retryAtMs = 0; return this.#testSurvivors(id, legs, reports);',
+);

@@ -13,6 +13,7 @@ const WAS_WHOLE = 0x200;
 const LOST_WRITES = 0x400;
 const STALE_FIRST = 0x800;
 const HELD = 0x1000;
+const GATE_OPEN = 0x2000;
 const HAS_EVENTS = 0x8000;
 const EVENTS_SHIFT = 16;
 const EVENTS = 0xffff_0000 | HAS_EVENTS;
@@ -82,6 +83,18 @@ export class TableFacts {
 
   /** The table is to be replaced, and a leg behind its first may be stale. */
   get mayReadStale(): boolean {
+    return this.#isGateShut || (this.#word & GATE_OPEN) !== 0;
+  }
+
+  /**
+   * Writes wait at the {@link WriteGate}, so IN_SYNC comes only for reads. A kernel that has reconnected keeps its
+   * `in_sync_hint`, and does not ask the gate about regions below it.
+   */
+  get hasGate(): boolean {
+    return this.#isGateShut && this.#log?.hasLostState !== true;
+  }
+
+  get #isGateShut(): boolean {
     return this.hasWrongFirst && (this.#word & HOLDS_WRITES) === 0;
   }
 
@@ -136,10 +149,9 @@ export class TableFacts {
   guard(type: number, effects: Effects): void {
     if (!this.hasWrongFirst) return;
     if (effects.reply === ReplyKind.SILENT || effects.reply === ReplyKind.UNKNOWN) return;
-    if (this.mayReadStale && !this.#gate.holds(type, effects)) this.#record(this.#word | HOLDS_WRITES);
-    // A kernel that has reconnected keeps its `in_sync_hint`, and does not ask the gate about regions below it.
-    const hasGate = this.mayReadStale && this.#log?.hasLostState !== true;
-    if (type === RequestType.IN_SYNC) effects.value(hasGate ? 0 : 1);
+    if (this.#isGateShut && !this.#gate.holds(type, effects))
+      this.#record(this.#word | HOLDS_WRITES | GATE_OPEN);
+    if (type === RequestType.IN_SYNC) effects.value(this.hasGate ? 0 : 1);
     else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
     else if (type === RequestType.FLUSH) effects.fail(Errno.EIO);
   }

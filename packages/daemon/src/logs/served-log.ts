@@ -30,6 +30,7 @@ import { LocalResync } from '../resync/local-resync.js';
 import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { isTableGone } from './gone-table.js';
+import { HeldTableQueries } from './held-table-queries.js';
 import { ImageStart } from './image-start.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
@@ -89,6 +90,7 @@ export class ServedLog implements Served, IoTable {
   readonly hot: LocalWrites | undefined;
   readonly #start: LabelledStart | null;
   readonly #reconnect: ReconnectedTable | null;
+  readonly #held: HeldTableQueries | null;
   readonly #retry: WriteRetry | null;
   readonly #imageStart: ImageStart | null;
   readonly #disk: DiskLog | null;
@@ -170,14 +172,22 @@ export class ServedLog implements Served, IoTable {
       this.#disk?.hasLostState === true && this.#mirrorLegs.isManaged && init.copies !== undefined
         ? new ReconnectedTable({
             disk: this.#disk,
+            labelled,
+            failover: this.#failover,
+            otherTables: this.#otherTables,
+            ...serving,
+          })
+        : null;
+    this.#held =
+      this.#disk !== null && this.#mirrorLegs.isManaged && init.copies !== undefined
+        ? new HeldTableQueries({
+            disk: this.#disk,
             legs: this.legs,
             memory: this.#memory,
             labelled,
             facts,
-            failover: this.#failover,
             probe: init.survivorProbe,
             copies: init.copies,
-            otherTables: this.#otherTables,
             ...serving,
           })
         : null;
@@ -276,7 +286,7 @@ export class ServedLog implements Served, IoTable {
       this.#io.isReading ||
       this.#memory?.isWriting === true ||
       this.copier?.isBusy === true ||
-      this.#reconnect?.isCopying === true
+      this.#held?.isCopying === true
     );
   }
 
@@ -367,6 +377,7 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
+    if (this.#held?.takes(view, port) === true) return effects.later();
     if (this.#reconnect?.takes(view, port, effects) === true) return;
     if (this.#imageStart?.defers(view, port) === true) return effects.later();
     this.#drain?.observe(view);

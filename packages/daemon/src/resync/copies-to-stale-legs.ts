@@ -12,6 +12,8 @@ import type { LogParameters, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import { BUFFER_BYTES_MAX } from './copy-limits.js';
 
+const DONE_MAX = 1024;
+
 interface CopiesToStaleLegsInit {
   readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
   readonly legs: {
@@ -29,7 +31,9 @@ interface CopiesToStaleLegsInit {
  */
 export class CopiesToStaleLegs {
   readonly #init: CopiesToStaleLegsInit;
-  readonly #underWay = new Map<number, Promise<void>>();
+  readonly #underWay = new Map<number, Promise<boolean[]>>();
+  /** Regions that have reached all legs. The kernel asks before each read, however small. */
+  readonly #done = new Map<number, boolean[]>();
   #buffer: Uint8Array | null = null;
   readonly #enqueue = serialQueue();
 
@@ -41,31 +45,35 @@ export class CopiesToStaleLegs {
     return this.#underWay.size > 0;
   }
 
-  /** Resolves when each stale leg that works has the region, or no complete leg can be read. Never rejects. */
-  copy(region: number): Promise<void> {
-    const known = this.#underWay.get(region);
-    if (known !== undefined) return known;
+  /** Resolves with whether each leg of the table has the region's data afterwards. Empty: unknown. Never rejects. */
+  copy(region: number): Promise<boolean[]> {
+    const known = this.#done.get(region) ?? this.#underWay.get(region);
+    if (known !== undefined) return Promise.resolve(known);
     const copied = this.#enqueue(() => this.#copy(region))
-      .catch(() => {})
+      .catch(() => [])
       .finally(() => this.#underWay.delete(region));
     this.#underWay.set(region, copied);
     return copied;
   }
 
-  async #copy(region: number): Promise<void> {
+  async #copy(region: number): Promise<boolean[]> {
     const { legs, parameters, openLegs } = this.#init;
     const [table, record] = await Promise.all([legs.survey(), legs.readRecord()]);
-    if (legs.unwritten?.()?.get(region) === true) return;
+    if (legs.unwritten?.()?.get(region) === true) return table?.map(() => true) ?? [];
     const sources: LegIo[] = [];
-    const stale: LegIo[] = [];
-    for (const { identity, deviceNumber, offsetSectors, name = '' } of table ?? []) {
+    const stale = new Map<LegIo, number>();
+    const current = table?.map(() => false) ?? [];
+    for (const [at, { identity, deviceNumber, offsetSectors, name = '' }] of table?.entries() ?? []) {
       if (identity === null || deviceNumber === null) continue;
       const entries = record?.devices.filter((one) => one.identity === identity) ?? [];
       // Disks may share an identity.
       if (entries.length > 1) continue;
       const isSource = entries.some(isComplete);
-      const opened = await openLegs([{ name, deviceNumber, offsetSectors }]).catch(() => []);
-      (isSource ? sources : stale).push(...opened);
+      const [opened] = await openLegs([{ name, deviceNumber, offsetSectors }]).catch(() => []);
+      current[at] = isSource;
+      if (opened === undefined) continue;
+      if (isSource) sources.push(opened);
+      else stale.set(opened, at);
     }
     const regionBytes = parameters.regionSizeSectors * SECTOR_BYTES;
     const from = region * regionBytes;
@@ -73,8 +81,11 @@ export class CopiesToStaleLegs {
     this.#buffer ??= alignedBuffer(Math.max(BLOCK_BYTES, Math.min(regionBytes, BUFFER_BYTES_MAX)));
     const job = { sources, buffer: this.#buffer, isAborted: () => false, onRewritten: () => {} };
     // One at a time, because a leg that fails would end the copy for the others.
-    for (const leg of sources.length > 0 ? stale : [])
-      await copyRange({ ...job, legs: [leg] }, { from, length });
-    await Promise.allSettled([...sources, ...stale].map((leg) => leg.close()));
+    for (const [leg, at] of sources.length > 0 ? stale : [])
+      current[at] = (await copyRange({ ...job, legs: [leg] }, { from, length })) === null;
+    await Promise.allSettled([...sources, ...stale.keys()].map((leg) => leg.close()));
+    if (this.#done.size >= DONE_MAX) this.#done.clear();
+    if (current.length > 0 && !current.includes(false)) this.#done.set(region, current);
+    return current;
   }
 }

@@ -255,8 +255,8 @@ export const LEG_BUGS: readonly Mutation[] = [
       FEWER_FAULTS,
       ONE_PAGE_TEST,
       change(
-        'daemon/src/cluster/resync/shared-copier.ts',
-        'await coordinator.liveLegs()',
+        'daemon/src/cluster/resync/idle-kernel.ts',
+        'await (coordinator?.liveLegs() ?? traffic.legsOf(uuid).catch(() => []))',
         'coordinator.recorded?.devices ?? []',
       ),
       ...UNCHECKED_ENDS,

@@ -1,6 +1,7 @@
 import {
   change,
   EARLY_FULL_COUNT,
+  EARLY_TESTS,
   type Mutation,
   NEVER_TENTATIVE,
   ONE_PAGE_TEST,
@@ -103,5 +104,11 @@ export const CACHE_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/local-failover/leg-status-watch.ts',
     find: 'this.#init.mirror.acknowledgesFailed === false',
     replace: 'false',
+  },
+  {
+    ...EARLY_TESTS,
+    name: 'caches: test the legs while another node still writes',
+    on: 'shared dead legs',
+    seed: 3_402_080,
   },
 ];

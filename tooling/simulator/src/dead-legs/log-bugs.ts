@@ -115,4 +115,20 @@ export const LOG_BUGS: readonly Mutation[] = [
     find: 'this.directive?.isUnread === true',
     replace: 'false',
   },
+  {
+    name: 'dead log: a new log begins while no leg works',
+    seed: 13_112_507,
+    on: LOCAL,
+    file: 'packages/daemon/src/local-failover/log-standby.ts',
+    find: 'dead !== null',
+    replace: 'dead?.rightFirst != null',
+  },
+  {
+    name: 'dead log: a core log without state waits for the next request',
+    seed: 13_440_298,
+    on: LOCAL,
+    file: 'packages/daemon/src/logs/lost-logs.ts',
+    find: 'if (parameters.device !== null) ',
+    replace: 'if (parameters.device === null) return false; ',
+  },
 ];

@@ -256,8 +256,8 @@ export class Mirror {
     this.legs.io.read(leg, bio, (ok) => {
       if (ok) return this.#io.ended(bio, true);
       this.#failLeg(leg, LegError.READ);
-      // mirror_end_io(): tried again on another leg where one is as good.
-      if (anyLeg && this.#validLeg >= 0) this.map(bio);
+      // read_callback(): mirror_available() takes this log's -EWOULDBLOCK for "in sync", so the worker decides again.
+      if (this.#validLeg >= 0) this.map(bio);
       else this.#io.ended(bio, false);
     });
   }

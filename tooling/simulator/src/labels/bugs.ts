@@ -46,9 +46,9 @@ const LABELS = 'packages/legs/src/labels';
 
 const WITHOUT_STALE_COPY: Mutation = {
   name: 'a held table calls a region in sync that a stale leg lacks',
-  file: 'packages/daemon/src/logs/reconnected-table.ts',
-  find: 'if (!this.#hasFailedLeg) await this.#copies.copy(region);',
-  replace: '',
+  file: 'packages/daemon/src/logs/held-table-queries.ts',
+  find: 'await this.#copies.copy(region);',
+  replace: '[];',
 };
 
 /** A founder leaves the check of the witness to `dmlogctl up`. */
@@ -339,9 +339,9 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_601_500,
     on: 'labels',
     given: [WITHOUT_STALE_COPY, ...UNCHECKED_ENDS],
-    file: 'packages/daemon/src/logs/reconnected-table.ts',
-    find: 'return !this.#hasFailedLeg;',
-    replace: 'return true;',
+    file: 'packages/daemon/src/logs/held-table-queries.ts',
+    find: 'return fallbacks.length > 0 &&',
+    replace: 'return !facts.hasGate || fallbacks.length > 0 &&',
   },
   { ...WITHOUT_STALE_COPY, seed: 7_606_499, on: 'labels', given: WITHOUT_RESUMED_DROP },
   {

@@ -1,0 +1,97 @@
+import { openLegs, type SurveyedLeg } from '@dmlog/block-device/internal';
+import { type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
+import { type DiskLog, type RecordedLegs, readImageRecord } from '@dmlog/log';
+import { type FrameView, RequestType } from '@dmlog/protocol';
+import type { LabelledLegs, Legs } from '../devices/opened-store.js';
+import { deviceOf, readLegHealth } from '../failover/tables.js';
+import type { MemoryLegs } from '../local-failover/memory-legs.js';
+import type { SurvivorProbe } from '../local-failover/survivor-check.js';
+import type { TableFacts } from '../local-failover/table-facts.js';
+import type { CopierParts } from '../resync/copier.js';
+import { CopiesToStaleLegs } from '../resync/copies-to-stale-legs.js';
+import { writableLegs } from '../resync/open-legs.js';
+
+interface HeldTable {
+  readonly uuid: string;
+  readonly disk: DiskLog;
+  readonly legs: Legs | null;
+  readonly memory: Pick<MemoryLegs, 'saved'> | null;
+  readonly labelled: LabelledLegs | undefined;
+  readonly facts: TableFacts;
+  /** Absent: the legs' letters cannot be read. */
+  readonly probe: SurvivorProbe | undefined;
+  readonly copies: Pick<CopierParts, 'replyValue' | 'openLegs'>;
+  /** Runs `run` now, or after a hand-over that fails. */
+  readonly whenServed: (run: () => void) => void;
+}
+
+/**
+ * Answers IN_SYNC for a local table that takes no write, is to be replaced, and may have a stale leg. After "no" the
+ * kernel reads the first leg, and fails the read if that leg is dead. After "yes" it goes on to any other leg. So the
+ * stale legs get the region first.
+ */
+export class HeldTableQueries {
+  readonly #table: HeldTable;
+  readonly #copies: CopiesToStaleLegs;
+  /** The letters as last read. The kernel reads no leg that has failed. */
+  #seen: readonly SeenLeg[] = [];
+
+  constructor(table: HeldTable) {
+    this.#table = table;
+    this.#copies = new CopiesToStaleLegs({
+      parameters: table.disk.parameters,
+      legs: table.labelled ?? { survey: () => this.#surveyBare(), readRecord: async () => this.#bareRecord },
+      openLegs: table.copies.openLegs ?? openLegs,
+    });
+  }
+
+  get isCopying(): boolean {
+    return this.#copies.isBusy;
+  }
+
+  /** True: the request is answered later, and the log must not see it. */
+  takes(view: FrameView, port: number): boolean {
+    const { disk, facts, copies, whenServed } = this.#table;
+    if (view.type !== RequestType.IN_SYNC || !(facts.mayReadStale || facts.isFirstStale)) return false;
+    const { seq } = view;
+    const region = view.region(0);
+    if (region >= disk.regionCount || !(disk.hasLostState || suitsCopier(disk.parameters))) return false;
+    void this.#callsInSync(region).then((isInSync) =>
+      whenServed(() => copies.replyValue(seq, port, Number(isInSync))),
+    );
+    return true;
+  }
+
+  async #callsInSync(region: number): Promise<boolean> {
+    const { facts, legs } = this.#table;
+    const [, ...others] = await this.#copies.copy(region);
+    if (!facts.mayReadStale || (others.length > 0 && !others.includes(false))) return true;
+    if (!others.includes(true) && facts.hasGate) return false;
+    this.#seen = await this.#readLetters().catch(() => this.#seen);
+    // Without the gate, "no" sends a write to the first leg alone, unless a leg has failed (dm-raid1.c, do_writes).
+    const holdsWrites = legs?.hidesFailures?.() !== true && this.#seen.some(({ health }) => health !== 'A');
+    if (!facts.hasGate && !holdsWrites) return true;
+    const fallbacks = others.filter((_, at) => (this.#seen[at + 1]?.health ?? 'A') === 'A');
+    return fallbacks.length > 0 && !fallbacks.includes(false);
+  }
+
+  async #readLetters(): Promise<readonly SeenLeg[]> {
+    const { uuid, probe } = this.#table;
+    const device = probe && (await deviceOf(probe.ask, uuid));
+    return probe && device ? readLegHealth(probe.ask, device, uuid) : [];
+  }
+
+  #surveyBare(): Promise<readonly SurveyedLeg[] | null> {
+    const { uuid, legs, disk } = this.#table;
+    const survey = async () => (await legs?.survey?.(uuid)) ?? null;
+    return disk.hasLostState || legs?.mayWrite === undefined ? survey() : writableLegs(survey, legs.mayWrite);
+  }
+
+  /** Rule: an outdated log is never trusted. */
+  get #bareRecord(): RecordedLegs | null {
+    const { memory, disk } = this.#table;
+    const [saved = null, record] = [memory?.saved, readImageRecord(disk.image)];
+    if (saved === null) return record;
+    return saved.stamp === undefined ? saved : saved.stamp === record?.stamp ? record : null;
+  }
+}

@@ -1,0 +1,77 @@
+import { type DiskLog, Effects } from '@dmlog/log';
+import { type FrameView, RequestType } from '@dmlog/protocol';
+import { expect, it } from 'vitest';
+import type { LabelledLegs } from '../src/devices/opened-store.js';
+import { TableFacts } from '../src/local-failover/table-facts.js';
+import { HeldTableQueries } from '../src/logs/held-table-queries.js';
+
+const LEGS = ['dead', 'complete', 'stale'].map((name) => ({
+  name,
+  identity: name,
+  deviceNumber: name,
+  offsetSectors: 0,
+  staleSince: name === 'stale' ? 1 : null,
+}));
+const QUERY = { type: RequestType.IN_SYNC, seq: 1, region: () => 0 } as unknown as FrameView;
+
+/** A kernel that is being suspended asks about its writes, and no longer for resync work. */
+function openGate(facts: TableFacts): void {
+  const effects = new Effects();
+  for (let query = 0; query < 3; query++) {
+    effects.pair(0, 0);
+    facts.guard(RequestType.IS_REMOTE_RECOVERING, effects);
+  }
+}
+
+/** Asks twice about one region. Returns the writes and the answers, in their order. */
+async function story(failing: readonly string[], isSuspending: boolean): Promise<string[]> {
+  const events: string[] = [];
+  const facts = new TableFacts(null);
+  facts.recordHeld(false);
+  if (isSuspending) openGate(facts);
+  const use = async (name: string): Promise<void> => {
+    if (failing.includes(name)) throw new Error('EIO');
+  };
+  let answered = (): void => {};
+  const queries = new HeldTableQueries({
+    uuid: 'm',
+    disk: { regionCount: 1, parameters: { regionSizeSectors: 8, targetSectors: 8 } } as DiskLog,
+    labelled: {
+      survey: async () => LEGS,
+      readRecord: async () => ({ devices: LEGS }),
+    } as unknown as LabelledLegs,
+    legs: null,
+    memory: null,
+    probe: undefined,
+    facts,
+    whenServed: (run) => run(),
+    copies: {
+      replyValue: (_seq, _port, value) => {
+        events.push(value === 1 ? 'yes' : 'no');
+        answered();
+      },
+      openLegs: async (places) =>
+        places.map((place) => ({
+          place,
+          read: () => use(place.name),
+          write: () => use(place.name).then(() => void events.push(`write ${place.name}`)),
+          close: async () => {},
+        })),
+    },
+  });
+  for (let round = 0; round < 2; round++)
+    await new Promise<void>((resolve) => {
+      answered = resolve;
+      expect(queries.takes(QUERY, 0)).toBe(true);
+    });
+  return events;
+}
+
+it.each([
+  ['once the stale leg has the region', ['dead'], false, ['write stale', 'yes', 'yes']],
+  ['only after that copy during a suspend, too', ['dead'], true, ['write stale', 'yes', 'yes']],
+  ['unless the stale leg fails the copy', ['dead', 'stale'], false, ['no', 'no']],
+  ['unless no complete leg can be read', ['dead', 'complete'], false, ['no', 'no']],
+])('a held table may read any leg %s', async (_, failing, isSuspending, events) => {
+  expect(await story(failing, isSuspending)).toEqual(events);
+});
