@@ -32,7 +32,7 @@ describe('a restarted daemon finds no device for reads', () => {
         log.imageRead(0, new Effects());
       }
       const onTableNeeded = vi.fn();
-      const mirror = { survivors: { giveUp() {} }, mayHaveFailedLeg, failures: { unflushed: [] } };
+      const mirror = { survivors: { loseHotLetters() {} }, mayHaveFailedLeg, failures: { unflushed: [] } };
       const step: LocalWritesInit['step'] = (change) => change(new Effects());
       const hot = new LocalWrites({ log, mirror, step, onTableNeeded } as unknown as LocalWritesInit);
       return { log, hot, onTableNeeded };

@@ -44,7 +44,7 @@ export class LocalWrites implements DirectWrites {
 
   outcomeUnknown(): void {
     if (this.#disk?.distrustHot() !== true) return;
-    this.#init.mirror.survivors?.giveUp();
+    this.#init.mirror.survivors?.loseHotLetters();
     this.#init.onTableNeeded();
   }
 

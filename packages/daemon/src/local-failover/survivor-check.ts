@@ -1,3 +1,4 @@
+import { withTimeout } from '@dmlog/base';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { hasAllWrites } from '@dmlog/legs/internal';
 import type { DiskLog, RecordedLeg, RecordedLegs } from '@dmlog/log';
@@ -56,7 +57,8 @@ interface Finding {
 export class SurvivorCheck {
   readonly #init: SurvivorCheckInit;
   readonly #check: EndCheck<Finding | undefined>;
-  #isVoid = false;
+  /** What no letter shows. After `hot-writes` each acknowledged write has still reached all legs. */
+  #unknown: 'hot-writes' | 'all' | null = null;
   /** An earlier daemon may have known which leg has lost writes. */
   readonly #wasLossInherited: boolean;
   #isOnlyUnread = false;
@@ -71,7 +73,7 @@ export class SurvivorCheck {
     this.#check = new EndCheck({
       reply: init.reply,
       whenServed: init.whenServed,
-      isDue: () => init.isChecked() && !this.#isVoid && this.#complete.length >= 2,
+      isDue: () => init.isChecked() && this.#unknown !== 'all' && this.#complete.length >= 2,
       check: () => this.#findAlive(this.#complete),
       msMax: CHECK_MS_MAX,
       otherIo: init.flushesEnded,
@@ -93,14 +95,24 @@ export class SurvivorCheck {
 
   /** A leg may lack writes, and no letter would show which. */
   giveUp(): void {
-    this.#isVoid = true;
+    this.#unknown = 'all';
+    this.update();
+  }
+
+  /** The letters of hot writes are gone. Only the first leg stays complete, unless it is known to have failed. */
+  loseHotLetters(): void {
+    this.#unknown ??= 'hot-writes';
     this.update();
   }
 
   /** Each leg that lacks writes has a letter that says so, or has failed I/O of the daemon. */
   get areLettersReliable(): boolean {
-    // After a failed FLUSH the kernel may have written one leg alone.
-    return !this.#isVoid && this.#init.disk?.hasFailedFlush !== true && !this.#init.mayLackLetters();
+    return this.#unknown === null && !this.#mayFirstBeAhead;
+  }
+
+  /** The kernel may have written the first leg alone, as after a failed FLUSH. */
+  get #mayFirstBeAhead(): boolean {
+    return this.#unknown === 'all' || this.#init.disk?.hasFailedFlush === true || this.#init.mayLackLetters();
   }
 
   /**
@@ -147,7 +159,8 @@ export class SurvivorCheck {
       disk?.needsTable === 'lost-writes' && survivors.length === table.length && !this.#isOnlyUnread;
     // Without letters, only a leg that has failed I/O of the daemon changes the record.
     const isUnseen = !found.hasLetters && survivors.length === table.filter(isComplete).length;
-    const isUnsure = isUnexplained || isUnseen || !this.areLettersReliable;
+    const isReliable = hasFirstFailed ? !this.#mayFirstBeAhead : this.areLettersReliable;
+    const isUnsure = isUnexplained || isUnseen || !isReliable;
     if (isUnsure || survivors.length === 0) return disk?.withdrawSurvivors();
     if (!table.every(isAlive)) disk?.distrust(0, 0);
     const staleSince = Math.floor(Date.now() / 1000);
@@ -175,10 +188,12 @@ export class SurvivorCheck {
       disk?.distrust(0, 0);
       recordUnflushed(leg.deviceNumber ?? '');
     };
+    const finding = Promise.resolve(checkHotWrites()).then(() => deviceOf(probe.ask, uuid));
+    // A pulled first leg must be found even if these commands fail, or are late.
+    await withTimeout(finding, CHECK_MS_MAX / 2).catch(() => {});
+    await Promise.all(complete.map(flush));
     try {
-      await checkHotWrites();
-      const device = await deviceOf(probe.ask, uuid);
-      await Promise.all(complete.map(flush));
+      const device = await finding;
       if (device === null) return { alive: flushed, hasLetters: false };
       const seen = await readLegHealth(probe.ask, device, uuid);
       const alive = seen.flatMap(({ deviceNumber, health }) => (hasAllWrites(health) ? deviceNumber : []));

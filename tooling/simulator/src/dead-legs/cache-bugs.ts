@@ -111,4 +111,10 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     seed: 3_402_080,
   },
+  {
+    ...change('daemon/src/hot-extents/local-writes.ts', 'loseHotLetters()', 'giveUp()'),
+    name: 'caches: keep a pulled first leg complete after hot writes',
+    on: 'labels',
+    seed: 7_120_081,
+  },
 ];

@@ -1,0 +1,57 @@
+import type { RecordedLegs } from '@dmlog/log';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { SurvivorCheck } from '../src/local-failover/survivor-check.js';
+import { leg, lostWrites } from './helpers/mirror-machine.js';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+interface Ending {
+  /** Default: the device is being removed, and shows no table. */
+  readonly ask?: () => Promise<string>;
+  readonly before?: 'giveUp' | 'loseHotLetters';
+}
+
+/** Ends a table whose first leg fails its flush. Returns whether each leg is complete on record afterwards. */
+async function endTable({ ask = async () => '', before }: Ending): Promise<boolean[]> {
+  let legs: RecordedLegs = { devices: [leg(0), leg(1)], inTable: 2, boot: null };
+  const failed: string[] = [];
+  const check = new SurvivorCheck({
+    uuid: 'm',
+    disk: null,
+    legs: () => legs,
+    probe: {
+      ask,
+      flush: async ([one]) => (one === legs.devices[0] ? Promise.reject(lostWrites()) : undefined),
+    },
+    recordFailure: async (next) => {
+      legs = next;
+      return true;
+    },
+    checkHotWrites: () => undefined,
+    failedLegs: () => failed,
+    recordUnflushed: (number) => void failed.push(number),
+    mayLackLetters: () => false,
+    isChecked: () => true,
+    flushesEnded: () => null,
+    reply: (seq, port) => void check.defers(seq, port),
+    whenServed: (run) => run(),
+  });
+  if (before !== undefined) check[before]();
+  check.defers(1, 0);
+  await vi.runAllTimersAsync();
+  return legs.devices.map(({ staleSince }) => staleSince === null);
+}
+
+it.each<[string, Ending]>([
+  ['the device is being removed', {}],
+  ['the letters of hot writes are gone', { before: 'loseHotLetters' }],
+  ['dmsetup fails', { ask: () => Promise.reject(new Error('no memory')) }],
+  ['dmsetup hangs', { ask: () => new Promise(() => {}) }],
+])('a first leg that fails the last flush becomes stale if %s', async (_, ending) => {
+  expect(await endTable(ending)).toEqual([false, true]);
+});
+
+it('that leg stays the source if the kernel may have written it alone', async () => {
+  expect(await endTable({ before: 'giveUp' })).toEqual([true, true]);
+});
