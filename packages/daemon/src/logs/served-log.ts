@@ -25,18 +25,14 @@ import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
 import { type LateReply, newServedCounters, type Served } from '../requests/served.js';
 import type { Copier, CopierParts } from '../resync/copier.js';
-import { LastCopy } from '../resync/last-copy.js';
 import { LocalResync } from '../resync/local-resync.js';
-import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { isTableGone } from './gone-table.js';
-import { HeldTableQueries } from './held-table-queries.js';
 import { ImageStart } from './image-start.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
-import { ReconnectedTable } from './reconnected-table.js';
-import { WriteRetry } from './write-retry.js';
+import { RequestGuards } from './request-guards.js';
 
 /** Keeps a log's state for the next daemon. */
 export interface KeptLog {
@@ -89,9 +85,7 @@ export class ServedLog implements Served, IoTable {
   readonly reads: LocalReads | undefined;
   readonly hot: LocalWrites | undefined;
   readonly #start: LabelledStart | null;
-  readonly #reconnect: ReconnectedTable | null;
-  readonly #held: HeldTableQueries | null;
-  readonly #retry: WriteRetry | null;
+  readonly #guards: RequestGuards;
   readonly #imageStart: ImageStart | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
@@ -107,8 +101,6 @@ export class ServedLog implements Served, IoTable {
   readonly #standby: LogStandby | null;
   readonly #events: DelayedEventCheck | null;
   readonly #resync: LocalResync | null;
-  readonly #drain: WriteDrain | null;
-  readonly #lastCopy: LastCopy | null;
   readonly #otherTables: () => readonly Served[];
   #closed = false;
 
@@ -167,65 +159,27 @@ export class ServedLog implements Served, IoTable {
           });
     this.copier = this.#resync?.copier;
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
-    const { labelled, facts } = this.#mirrorLegs;
-    this.#reconnect =
-      this.#disk?.hasLostState === true && this.#mirrorLegs.isManaged && init.copies !== undefined
-        ? new ReconnectedTable({
-            disk: this.#disk,
-            labelled,
-            failover: this.#failover,
-            otherTables: this.#otherTables,
-            ...serving,
-          })
-        : null;
-    this.#held =
-      this.#disk !== null && this.#mirrorLegs.isManaged && init.copies !== undefined
-        ? new HeldTableQueries({
-            disk: this.#disk,
-            legs: this.legs,
-            memory: this.#memory,
-            labelled,
-            facts,
-            probe: init.survivorProbe,
-            copies: init.copies,
-            ...serving,
-          })
-        : null;
-    this.#retry =
-      this.#start &&
-      new WriteRetry({
-        regionCount: this.parameters.regionCount,
-        hasFailed: init.log.summary().deviceStatus === 'D',
-        write: () => {
-          this.#writeRecordAgain();
-          return this.#io.isWriting;
-        },
-        replyCount: init.replyCount,
-        ...serving,
-      });
-    const { traffic, replyWork, hidesFailedLeg } = init.copies ?? {};
-    const holdsWrites = () => this.#disk?.hasFailedFlush === true && this.legs?.hidesFailures?.() !== true;
-    this.#drain =
-      traffic && replyWork
-        ? new WriteDrain({ log: init.log, traffic, holdsWrites, replyWork, ...serving })
-        : null;
-    this.#lastCopy =
-      hidesFailedLeg && init.log instanceof CoreLog
-        ? new LastCopy({
-            log: init.log,
-            hidesFailedLeg: async (uuid) => {
-              if (this.legs?.hidesFailures?.() === true) await this.#io.earlierWrites(this.legs);
-              return hidesFailedLeg(uuid);
-            },
-            mayHideFailures: () => this.#mirrorLegs.acknowledgesFailed,
-            onFailed: () => {
-              this.distrust(0, 0);
-              this.#copyFailed();
-            },
-            logger: init.logger,
-            ...serving,
-          })
-        : null;
+    this.#guards = new RequestGuards({
+      log: init.log,
+      mirror: this.#mirrorLegs,
+      legs: this.legs,
+      memory: this.#memory,
+      copies: init.copies,
+      probe: init.survivorProbe,
+      otherTables: this.#otherTables,
+      write: () => {
+        this.#writeRecordAgain();
+        return this.#io.isWriting;
+      },
+      earlierWrites: (legs) => this.#io.earlierWrites(legs),
+      onHiddenFailure: () => {
+        this.distrust(0, 0);
+        this.#copyFailed();
+      },
+      replyCount: init.replyCount,
+      logger: init.logger,
+      ...serving,
+    });
     this.reads =
       this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
     this.hot =
@@ -286,7 +240,7 @@ export class ServedLog implements Served, IoTable {
       this.#io.isReading ||
       this.#memory?.isWriting === true ||
       this.copier?.isBusy === true ||
-      this.#held?.isCopying === true
+      this.#guards.held?.isCopying === true
     );
   }
 
@@ -295,7 +249,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get awaitsReconnect(): boolean {
-    return this.#reconnect?.awaitsReconnect === true;
+    return this.#guards.reconnect?.awaitsReconnect === true;
   }
 
   get owes(): boolean {
@@ -325,7 +279,7 @@ export class ServedLog implements Served, IoTable {
 
   /** This table may have met a failure that only the lost state knew (rule: no resync after a failure). */
   get #awaitsReload(): boolean {
-    return this.#reconnect !== null && this.#failover !== null && this.wantsReload;
+    return this.#guards.reconnect !== null && this.#failover !== null && this.wantsReload;
   }
 
   get recordedLegs(): RecordedLegs | null {
@@ -377,10 +331,9 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
-    if (this.#held?.takes(view, port) === true) return effects.later();
-    if (this.#reconnect?.takes(view, port, effects) === true) return;
+    if (this.#guards.takes(view, port, effects)) return;
     if (this.#imageStart?.defers(view, port) === true) return effects.later();
-    this.#drain?.observe(view);
+    this.#guards.drain?.observe(view);
     if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
     if (view.type === RequestType.RESUME) {
       if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
@@ -388,13 +341,13 @@ export class ServedLog implements Served, IoTable {
     } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.checkSoon();
     else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port))
       return effects.later();
-    else if (view.type === RequestType.SET_REGION_SYNC && this.#lastCopy?.defers(view, port, effects)) return;
+    else if (view.type === RequestType.SET_REGION_SYNC && this.#guards.lastCopy?.defers(view, port, effects))
+      return;
     else if (view.type === RequestType.GET_RESYNC_WORK && this.#awaitsReload) return effects.pair(0, 0);
     this.log.request(view, port, effects);
     this.#imageStart?.served(view, port, effects);
     this.#mirrorLegs.served(view, port, effects);
-    if (view.type === RequestType.GET_RESYNC_WORK) this.#drain?.offers(view.seq, port, effects);
-    else if (view.type === RequestType.GET_SYNC_COUNT) this.#retry?.delayCount(view.seq, port, effects);
+    this.#guards.served(view, port, effects);
     this.#perform(effects);
   }
 
@@ -593,7 +546,7 @@ export class ServedLog implements Served, IoTable {
       this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid),
     );
     // The kernel may hold writes for a failure that it has reported to the previous daemon.
-    if (this.#reconnect !== null && this.#start === null && this.#mirrorLegs.isLive) this.legFailed();
+    if (this.#guards.reconnect !== null && this.#start === null && this.#mirrorLegs.isLive) this.legFailed();
     if (this.wantsReload) this.#onTableNeeded(this);
   }
 
@@ -623,7 +576,7 @@ export class ServedLog implements Served, IoTable {
         (this.#start ?? disk).written(errno, this.#effects);
         this.#perform(this.#effects);
         this.#mirrorLegs.written();
-        this.#retry?.written(errno);
+        this.#guards.retry?.written(errno);
         this.#imageStart?.written();
       },
     );
