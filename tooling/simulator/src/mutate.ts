@@ -223,3 +223,25 @@ export const EARLY_TESTS = change(
   'this.report.suspended = id;',
   'this.#retryAtMs = 0; return this.#testSurvivors(id, legs, reports);',
 );
+
+/** Only a held table that has reconnected copies what it reads. */
+export const UNCOPIED_HELD_READS = change(
+  'daemon/src/logs/held-table-queries.ts',
+  'const { seq } = view;',
+  'if (!disk.hasLostState || !facts.mayReadStale) return false; const { seq } = view;',
+);
+
+/** A daemon that has restored a loaded table does not look for a live one. */
+export const LOADED_TABLES_KNOWN = change(
+  'daemon/src/logs/lost-logs.ts',
+  "log.state !== 'constructed' && ",
+  '',
+);
+
+const IDLE_KERNEL = 'daemon/src/cluster/resync/idle-kernel.ts';
+
+/** A timer to wake an idle kernel outlives its reason. */
+export const REPEATED_WAKES = change(IDLE_KERNEL, 'clearTimeout(this.#timer);', '');
+
+/** No kernel is woken for work that no node has leased. */
+export const UNWOKEN_KERNELS = change(IDLE_KERNEL, 'return isUnclaimed &&', 'return false &&');

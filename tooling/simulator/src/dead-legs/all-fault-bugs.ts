@@ -1,4 +1,4 @@
-import type { Mutation } from '../mutate.js';
+import { EARLY_TESTS, LOADED_TABLES_KNOWN, type Mutation, UNCOPIED_HELD_READS } from '../mutate.js';
 
 const LOCAL = 'all faults and dead legs';
 const SHARED = 'all faults and shared dead legs';
@@ -28,6 +28,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/logs/served-log.ts',
     find: '&& this.#awaitsReload',
     replace: '&& false',
+    given: UNCOPIED_HELD_READS,
   },
   {
     name: 'all faults: a complete leg becomes stale in favour of a pulled one',
@@ -52,6 +53,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     find: 'this.state.isSuspending ||= isToReplace;',
     replace: '',
+    given: [EARLY_TESTS, LOADED_TABLES_KNOWN],
   },
   {
     name: 'all faults: a rebuilt leg is read directly before it is on record as complete',
@@ -84,6 +86,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/local-resync.ts',
     find: 'hasHeldWrites === true',
     replace: 'false',
+    given: UNCOPIED_HELD_READS,
   },
   {
     name: 'all faults: a disk that is pulled after the check leaves one leg complete',

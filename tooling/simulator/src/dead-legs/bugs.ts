@@ -2,11 +2,14 @@ import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   CHECK_WITHIN_FLUSH,
   change,
+  EARLY_TESTS,
   FEWER_FAULTS,
   FOUNDER_KNOWS_NO_LOSS,
+  LOADED_TABLES_KNOWN,
   type Mutation,
   NEVER_TENTATIVE,
   ONE_PAGE_TEST,
+  REPEATED_WAKES,
   UNCHECKED_CORE_END,
   UNCHECKED_CORE_RESTART,
   UNCHECKED_ENDS,
@@ -18,6 +21,7 @@ import {
   UNRECORDED_IN_DROP,
   UNRECORDED_SURVIVORS,
   UNSHARED_PULLS,
+  UNWOKEN_KERNELS,
   WITHOUT_WAIT,
 } from '../mutate.js';
 
@@ -182,7 +186,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: stay out of the group after a restart during a halt',
     seed: 3_000_051,
-    given: [NEVER_TENTATIVE, ...KERNEL_COPIES, UNHELD_IMAGE],
+    given: [UNWOKEN_KERNELS, NEVER_TENTATIVE, ...KERNEL_COPIES, UNHELD_IMAGE],
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
     find: 'controls.joinsSuspended = this.state.isHalted;',
@@ -201,6 +205,8 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
     given: [
+      EARLY_TESTS,
+      UNWOKEN_KERNELS,
       NEVER_TENTATIVE,
       FEWER_FAULTS,
       ...KERNEL_COPIES,
@@ -235,7 +241,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   { ...UNRECORDED_IN_DROP, seed: 1_999_738, given: UNCHECKED_ENDS, on: 'dead legs' },
   {
     ...UNREAD_LETTERS,
-    given: [NEVER_TENTATIVE, ...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
+    given: [EARLY_TESTS, NEVER_TENTATIVE, ...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     seed: 6_991_008,
     on: 'hot extents and shared dead legs',
   },
@@ -251,6 +257,9 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: 'legs: an upgrade forgets a refused table',
     seed: 3_977_717,
     given: [
+      EARLY_TESTS,
+      LOADED_TABLES_KNOWN,
+      REPEATED_WAKES,
       FOUNDER_KNOWS_NO_LOSS,
       FEWER_FAULTS,
       ONE_PAGE_TEST,

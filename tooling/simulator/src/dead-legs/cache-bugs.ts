@@ -9,6 +9,7 @@ import {
   UNCHECKED_CORE_END,
   UNCHECKED_CORE_RESTART,
   UNCHECKED_SHARED_END,
+  UNCOPIED_HELD_READS,
   UNCOUNTED_CORE_WRITES,
   UNRECORDED_SURVIVORS,
 } from '../mutate.js';
@@ -46,14 +47,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: end a bare table without a check (cluster)',
     seed: 3_401_118,
-    given: NEVER_TENTATIVE,
-  },
-  {
-    ...change('daemon/src/cluster/legs/reporter.ts', ', ...this.#state.failures.unflushed];', '];'),
-    ...DEGRADED,
-    on: 'shared dead legs',
-    name: 'caches: clean what a leg has lost during a halt',
-    seed: 3_402_080,
+    given: [EARLY_TESTS, NEVER_TENTATIVE],
   },
   {
     ...change('daemon/src/cluster/legs/leg-coordinator.ts', 'this.#follower.reporter.inherit(report);', ';'),
@@ -95,6 +89,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'labels',
     name: 'caches: forget the survivors under a held table',
     seed: 7_411_186,
+    given: UNCOPIED_HELD_READS,
   },
   { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
   {

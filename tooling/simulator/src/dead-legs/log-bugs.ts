@@ -1,6 +1,7 @@
 import { KERNEL_COPIES } from '../kernel-copies.js';
 import {
   change,
+  EARLY_TESTS,
   FEWER_FAULTS,
   type Mutation,
   NEVER_TENTATIVE,
@@ -54,6 +55,7 @@ export const LOG_BUGS: readonly Mutation[] = [
     name: 'let a lone node write one leg before the other is fenced',
     seed: 4_660_080,
     given: [
+      EARLY_TESTS,
       NEVER_TENTATIVE,
       FEWER_FAULTS,
       ...SPARED_STARTS,

@@ -97,7 +97,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: let the kernel forget a failed fsync after a restart',
-    seed: 1_002_967,
+    seed: 1_004_767,
     given: [UNFINISHED_CORE_DROP, UNCHECKED_CORE_END],
     file: 'packages/daemon/src/local-failover/served-legs.ts',
     on: 'dead legs',

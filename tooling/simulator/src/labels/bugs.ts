@@ -1,11 +1,14 @@
 import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
+  EARLY_TESTS,
   FOUNDER_KNOWS_NO_LOSS,
+  LOADED_TABLES_KNOWN,
   type Mutation,
   NEVER_TENTATIVE,
   TRUSTED_EVENT,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
+  UNCOPIED_HELD_READS,
   UNREAD_LETTERS,
   UNSHARED_PULLS,
   WITHOUT_WAIT,
@@ -105,6 +108,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a writer leaves the group during its write',
     seed: 8_730_202,
     given: [
+      EARLY_TESTS,
+      LOADED_TABLES_KNOWN,
       ...KERNEL_COPIES,
       ...UNCHECKED_TABLES,
       ...LATE_EPOCH,
@@ -123,7 +128,15 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
-    given: [FOUNDER_KNOWS_NO_LOSS, ...KERNEL_COPIES, ...FIRST_COPY, SETTLED_LATER, UNCHECKED_JOINS],
+    given: [
+      EARLY_TESTS,
+      LOADED_TABLES_KNOWN,
+      FOUNDER_KNOWS_NO_LOSS,
+      ...KERNEL_COPIES,
+      ...FIRST_COPY,
+      SETTLED_LATER,
+      UNCHECKED_JOINS,
+    ],
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);',
@@ -158,7 +171,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a leg without its copy of the log stays in the table',
     seed: 8_766_570,
-    given: [UNORDERED_PIECES, ...UNCHECKED_ENDS],
+    given: [EARLY_TESTS, UNORDERED_PIECES, ...UNCHECKED_ENDS],
     on: 'shared labels',
     file: 'packages/legs/src/failover/leg-changes.ts',
     find: 'losses.push(outdated);',
@@ -167,7 +180,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a starting node forgets the failure that a dead daemon has reported',
     seed: 8_780_262,
-    given: [UNCHECKED_JOINS, FOUNDS_AT_ONCE],
+    given: [EARLY_TESTS, UNCHECKED_JOINS, FOUNDS_AT_ONCE],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
     find: 'hasNew && isStarting',
@@ -234,7 +247,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'stale legs may be the only members',
     seed: 7_700_448,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, WITHOUT_SOURCES],
+    given: [UNCOPIED_HELD_READS, WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, WITHOUT_SOURCES],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
@@ -270,7 +283,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, LATE_JOIN, ...UNCHECKED_ENDS],
+    given: [
+      UNCOPIED_HELD_READS,
+      WITHOUT_WAIT,
+      CHECK_BEFORE_DROPS,
+      ...EARLY_WRITTEN,
+      LATE_JOIN,
+      ...UNCHECKED_ENDS,
+    ],
     on: 'labels',
     file: 'packages/daemon/src/state/epoch-store.ts',
     find: 'reached: isRestored ?',
@@ -280,6 +300,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a reload calls a leg complete that has lost its copy',
     seed: 7_700_115,
     given: [
+      UNCOPIED_HELD_READS,
       WITHOUT_WAIT,
       CHECK_BEFORE_DROPS,
       ...EARLY_WRITTEN,
@@ -365,7 +386,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: `${LABELS}/copy-session.ts`,
     find: 'wantedOf(record).some((id) => untried.includes(id))',
     replace: "record.devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''))",
-    given: [...KERNEL_COPIES, ...UNCHECKED_ENDS],
+    given: [EARLY_TESTS, ...KERNEL_COPIES, ...UNCHECKED_ENDS],
   },
   {
     name: 'up fails if the daemon makes the mirror meanwhile',
@@ -374,7 +395,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'isPlain ? await remadeLine(name, environment) : null',
     replace: 'null',
-    given: [WITHOUT_FENCED_LABELS, UNHELD_IMAGE],
+    given: [LOADED_TABLES_KNOWN, WITHOUT_FENCED_LABELS, UNHELD_IMAGE],
   },
   {
     name: 'a node without its state reads a changing epoch only once',
@@ -406,8 +427,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_611_093,
     on: 'labels',
     file: 'packages/daemon/src/local-failover/survivor-check.ts',
-    find: '{ alive: flushed, hasLetters: false }',
-    replace: 'NO_FINDING',
+    find: 'await passesFlush(leg, probe.flush)',
+    replace: '(await passesFlush(leg, probe.flush)) || true',
   },
   {
     name: 'a table loses a leg that has not left the epoch',
@@ -458,7 +479,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/legs/src/failover/state-machine.ts',
     find: 'if (needsLogBack(legs, reports, withoutLog))',
     replace: 'if (false)',
-    given: [NEVER_TENTATIVE, ...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
+    given: [EARLY_TESTS, NEVER_TENTATIVE, ...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
   },
   {
     ...WITHOUT_VERDICT,

@@ -1,4 +1,4 @@
-import { type Mutation, NEVER_TENTATIVE, UNCHECKED_ENDS } from '../mutate.js';
+import { EARLY_TESTS, type Mutation, NEVER_TENTATIVE, UNCHECKED_ENDS } from '../mutate.js';
 
 const COPIER = 'packages/daemon/src/cluster/resync/shared-copier.ts';
 const PLAN = 'packages/legs/src/cluster/copy-plan.ts';
@@ -27,6 +27,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'suitsCopier(parameters);',
     replace: 'false;',
+    given: EARLY_TESTS,
   },
   {
     name: 'copier: a read does not wait for its region',
@@ -35,7 +36,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: PLAN,
     find: 'complete.length > 1 &&',
     replace: 'false &&',
-    given: UNCHECKED_ENDS,
+    given: [EARLY_TESTS, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: a suspend does not wait for the copies',
@@ -44,7 +45,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'if (!this.isBusy) return false;',
     replace: 'return false;',
-    given: [NEVER_TENTATIVE, UNANNOUNCED, ...UNCHECKED_ENDS],
+    given: [EARLY_TESTS, NEVER_TENTATIVE, UNANNOUNCED, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: a given-up region is read before the stale legs have it',
@@ -63,7 +64,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     find: 'const { member, operational } = this.#init.replica;',
     replace: `this.copied = (one) => (this.#own = { ...this.#own, copied: [...this.#own.copied, one] });
       return region !== null; const { member, operational } = this.#init.replica;`,
-    given: [ALWAYS_GIVES_UP, UNANNOUNCED],
+    given: [EARLY_TESTS, ALWAYS_GIVES_UP, UNANNOUNCED],
   },
   {
     name: 'copier: a block of a dead source is skipped',
