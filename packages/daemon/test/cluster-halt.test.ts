@@ -101,3 +101,15 @@ it.each<[string, string[], Partial<Report>, Partial<Report>]>([
   follower.reporter.inherit({ ...emptyReport(keyOf(AB)), ...left });
   expect(follower.report).toMatchObject(report);
 });
+
+it('a table that clusterd must not change is reported before it begins, and so before a leg can fail', async () => {
+  const logger = pino({ level: 'silent' });
+  const host = { uuid: 'm', replica: { mirror: 'resuming', parameters: {} } } as unknown as LegHost;
+  const table = new OwnTable({} as NodeDevices, host, '7:0', logger);
+  const follower = new LegFollower({ host, table, kept: null, onChange: () => {}, logger });
+  const directive = { ring: 1, legs: AB, off: null, halt: null, obstacle: null, missed: 0 };
+  const legs = AB.used.map((leg) => ({ ...leg, isStandIn: false }));
+  const seen = { legs, repeatsLeg: false, whyUnsupported: 'belongs to LVM' };
+  await follower.next(directive, AB, [])?.(seen as unknown as SeenTable);
+  expect([follower.admitted, follower.report.foreign]).toEqual([keyOf(AB), 'belongs to LVM']);
+});

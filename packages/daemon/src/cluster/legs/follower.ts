@@ -244,6 +244,8 @@ export class LegFollower {
     if (toDrop.length > 0) await this.#refuse(table, legs, toDrop);
     else if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
     else if (fit === 'other' || (await this.#isOfOtherDisks(table, legs))) await this.#refuse(table, legs);
+    // A leg can fail before the live table is checked, and the halt would come first.
+    if (fit === 'same' && !this.isRefused) this.report.foreign ??= table.whyUnsupported;
     this.admitted = keyOf(legs);
     this.isScreened = true;
     this.whySuspended = null;
