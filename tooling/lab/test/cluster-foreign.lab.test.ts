@@ -67,7 +67,7 @@ it('an idle kernel continues the resync of a node that has left', async () => {
       input: rig.table('a', 'b').replace(/4 LVM-m disk \S+ 1024/, '3 idle clustered-core 128'),
     });
   await removeMirror();
-  disks.a.randomize(2);
+  disks.a.randomize(3);
   await leaving.delay('b', 1500);
   // Its first lease has all 64 regions, so the other kernel finds no work.
   await create(leaving);
