@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { CountGuard, type LegCheck } from '../src/leg-health/count-guard.js';
+import { CountGuard } from '../src/leg-health/count-guard.js';
+import type { LegCheck } from '../src/leg-health/event-poll.js';
 
 const REGIONS = 8;
 

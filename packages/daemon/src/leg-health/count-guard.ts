@@ -2,15 +2,13 @@ import { Errno } from '@dmlog/protocol';
 import { awaitLegWrites, mayHoldWrite } from '../devices/earlier-writes.js';
 import type { Legs } from '../devices/opened-store.js';
 import type { LateAnswers } from '../requests/served.js';
+import type { LegCheck } from './event-poll.js';
 
 /** A work queue raises the event of a failed leg (dm-raid1.c, fail_mirror). On a busy processor that takes time. */
 const EVENT_LAG_MS = 100;
 
 /** A busy machine can make a check late, and `dmsetup status` should not show a short count for that. */
 const LATE_CHECKS_MAX = 5;
-
-/** How a search for failed legs has ended. It says nothing about the legs. */
-export type LegCheck = 'done' | 'late' | 'failed';
 
 interface GuardedTable extends LateAnswers {
   readonly regionCount: number;

@@ -4,9 +4,12 @@ import type { MapperDevice } from '../devices/mapper-control.js';
 /** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
 export const EVENT_CHECK_MS_MAX = 200;
 
-export async function endsWithin(check: Promise<void>, milliseconds: number): Promise<boolean> {
-  const ended = check.then(() => true);
-  return (await withTimeout(ended, milliseconds)) ?? false;
+/** How a search for failed legs has ended. It says nothing about the legs. */
+export type LegCheck = 'done' | 'late' | 'failed';
+
+export async function awaitCheck(check: Promise<void>, milliseconds: number): Promise<LegCheck> {
+  const ended = check.then((): LegCheck => 'done');
+  return (await withTimeout(ended, milliseconds)) ?? 'late';
 }
 
 interface PolledTable {
@@ -44,9 +47,9 @@ export class EventPoll {
     if (!this.#isClosed) setTimeout(() => void this.poll(), POLL_MS.progress).unref();
   }
 
-  /** Resolves with true when all events until now are judged, or with false after {@link EVENT_CHECK_MS_MAX}. */
-  checkNow(): Promise<boolean> {
-    return endsWithin(this.#check(), EVENT_CHECK_MS_MAX);
+  /** Resolves when all events until now are judged, or as late after {@link EVENT_CHECK_MS_MAX}. */
+  checkNow(): Promise<LegCheck> {
+    return awaitCheck(this.#check(), EVENT_CHECK_MS_MAX);
   }
 
   close(): void {

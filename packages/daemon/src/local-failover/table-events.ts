@@ -1,6 +1,6 @@
 import type { MapperDevice } from '../devices/mapper-control.js';
 import { type EventCounts, isSyncEventDue, judgeEvents } from '../devices/mirror-events.js';
-import { EventPoll } from '../leg-health/event-poll.js';
+import { EventPoll, type LegCheck } from '../leg-health/event-poll.js';
 import type { TableFacts } from './table-facts.js';
 
 type FindEvents = () => Promise<(() => Promise<MapperDevice>) | null>;
@@ -76,7 +76,7 @@ export class TableEvents {
   }
 
   /** See `EventPoll.checkNow`. */
-  checkNow(): Promise<boolean> {
+  checkNow(): Promise<LegCheck> {
     return this.#poll.checkNow();
   }
 

@@ -32,13 +32,18 @@ interface HeldTable {
  */
 export class HeldTableQueries {
   readonly #table: HeldTable;
-  readonly #copies: CopiesToStaleLegs;
+  /** Made at the first query. Few tables are ever held, and CTR waits for the constructor. */
+  #copies: CopiesToStaleLegs | null = null;
   /** The letters as last read. The kernel reads no leg that has failed. */
   #seen: readonly SeenLeg[] = [];
 
   constructor(table: HeldTable) {
     this.#table = table;
-    this.#copies = new CopiesToStaleLegs({
+  }
+
+  #openCopies(): CopiesToStaleLegs {
+    const table = this.#table;
+    return new CopiesToStaleLegs({
       parameters: table.disk.parameters,
       legs: table.labelled ?? { survey: () => this.#surveyBare(), readRecord: async () => this.#bareRecord },
       openLegs: table.copies.openLegs ?? openLegs,
@@ -46,7 +51,7 @@ export class HeldTableQueries {
   }
 
   get isCopying(): boolean {
-    return this.#copies.isBusy;
+    return this.#copies?.isBusy === true;
   }
 
   /** True: the request is answered later, and the log must not see it. */
@@ -64,6 +69,7 @@ export class HeldTableQueries {
 
   async #callsInSync(region: number): Promise<boolean> {
     const { facts, legs } = this.#table;
+    this.#copies ??= this.#openCopies();
     const [, ...others] = await this.#copies.copy(region);
     if (!facts.mayReadStale || (others.length > 0 && !others.includes(false))) return true;
     if (!others.includes(true) && facts.hasGate) return false;

@@ -57,12 +57,12 @@ export class ReconnectedTable {
     const { disk, reply, whenServed } = this.#init;
     const { type, seq } = view;
     if (type === RequestType.STATUS_INFO) this.#statusRequests++;
-    if (type === RequestType.POSTSUSPEND && disk.state === 'resuming') {
-      // The table has to end with a check of its legs.
-      void waitUntil(() => disk.state !== 'resuming', WAIT_MS_MAX, POLL_MS.step).then(() =>
-        whenServed(() => reply(seq, port, Errno.EAGAIN)),
-      );
-    } else return this.#gate.takes(view, port, effects);
+    if (type !== RequestType.POSTSUSPEND || disk.state !== 'resuming')
+      return this.#gate.takes(view, port, effects);
+    // The table has to end with a check of its legs.
+    void waitUntil(() => disk.state !== 'resuming', WAIT_MS_MAX, POLL_MS.step).then(() =>
+      whenServed(() => reply(seq, port, Errno.EAGAIN)),
+    );
     effects.later();
     return true;
   }

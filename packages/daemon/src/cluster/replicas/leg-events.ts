@@ -2,10 +2,10 @@ import type { ClusteredLog } from '@dmlog/cluster';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { isSyncEventDue, judgeEvents, legFailure, takeLegFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
-import { CountGuard, type LegCheck } from '../../leg-health/count-guard.js';
+import { CountGuard } from '../../leg-health/count-guard.js';
 import { DelayedEventCheck } from '../../leg-health/delayed-event-check.js';
 import { EndCheck } from '../../leg-health/end-check.js';
-import { EventPoll } from '../../leg-health/event-poll.js';
+import { EventPoll, type LegCheck } from '../../leg-health/event-poll.js';
 import type { LateAnswers } from '../../requests/served.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
@@ -156,9 +156,9 @@ export class LegEvents {
   }
 
   async #check(): Promise<LegCheck> {
-    const isDone = await this.#poll.checkNow();
+    const events = await this.#poll.checkNow();
     if (this.#areLettersDue) return (await this.#checkLetters()) ? 'done' : 'failed';
-    return isDone ? 'done' : 'late';
+    return events;
   }
 
   /** Rule: check health before resync ends. `dmsetup status` asks for the count too, and erases nothing. */
