@@ -16,11 +16,10 @@ const NODES = [1, 2, 3];
  */
 const CUT = [2, 3];
 const CUTS_MIN = 3;
-/**
- * Every second merge had such a message, on a busy machine: never in so many is a test that does not send
- * enough, or another corosync.
- */
+/** Most merges have such a message. None in so many means that the test sends too little. */
 const CUTS_MAX = 20;
+/** The links must be slower than the members. Otherwise corosync's queue is empty at most merges. */
+const LINK_KILOBITS = 8000;
 const TIMEOUT_MS = 60_000;
 
 let program: { path: string; remove(): void };
@@ -54,6 +53,7 @@ describeCluster('messages that are on their way while rings break and merge', ()
       // comes meanwhile.
       const cluster = await startCluster({ nodes: NODES.length, tokenMs: 300, maxMessages: 1 });
       lab = cluster;
+      for (const node of cluster.nodes) await node.limitRate(LINK_KILOBITS);
       const clients = NODES.map((id): Client => cluster.node(id).client(program.path));
       const agreement = new Agreement();
       let views: MemberView[] = [];

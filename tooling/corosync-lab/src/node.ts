@@ -143,6 +143,12 @@ export class LabNode {
     await ip('-n', this.#init.switchNamespace, 'link', 'set', `p${this.id}`, 'up');
   }
 
+  /** Limits the rate at which the node sends, so that its corosync has a backlog on any processor. */
+  async limitRate(kilobitsPerSecond: number): Promise<void> {
+    const shaper = ['tbf', 'rate', `${kilobitsPerSecond}kbit`, 'burst', '4000', 'latency', '1s'];
+    await ip('netns', 'exec', this.namespace, 'tc', 'qdisc', 'replace', 'dev', 'eth0', 'root', ...shaper);
+  }
+
   /** A program in this node's network; it can reach its corosync. It dies with this process. */
   spawn(command: string, args: readonly string[] = [], options: SpawnOptions = {}): ChildProcess {
     const child = spawn(
