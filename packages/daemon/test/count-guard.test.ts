@@ -1,38 +1,48 @@
+import { Errno } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
 import { CountGuard } from '../src/leg-health/count-guard.js';
-import type { LegCheck } from '../src/leg-health/event-poll.js';
 
 const REGIONS = 8;
+const [FULL, SHORT, REPEAT] = [{ count: REGIONS }, { count: REGIONS - 1 }, { errno: Errno.EAGAIN }];
 
-/** The answer to a mirror in sync, whose checks end as listed. The last result repeats. */
-function countAfter(checks: readonly LegCheck[]): Promise<number> {
-  const left = [...checks];
-  return new Promise((resolve, reject) => {
+interface Situation {
+  /** How long each check takes. */
+  readonly checkMs: number | 'fails';
+  readonly endsResync?: boolean;
+  readonly hasFailedLeg?: boolean;
+}
+
+/** The answer to GET_SYNC_COUNT for a mirror in sync. */
+function answerIn({ checkMs, endsResync = false, hasFailedLeg = false }: Situation): Promise<object> {
+  return new Promise((resolve) => {
     const guard = new CountGuard(
       {
         regionCount: REGIONS,
         count: () => REGIONS,
-        awaitsFullCount: () => false,
-        check: async () => (left.length > 1 ? left.shift() : left[0]) as LegCheck,
-        mayHaveFailedLeg: () => false,
+        awaitsFullCount: () => endsResync,
+        check: async (msMax) => (checkMs === 'fails' ? 'failed' : checkMs > msMax ? 'late' : 'done'),
+        mayHaveFailedLeg: () => hasFailedLeg,
         onCount: () => {},
         isServed: () => true,
         whenServed: (run) => run(),
-        reply: (_seq, _port, errno) => reject(new Error(`errno ${errno}`)),
-        replyCount: (_seq, _port, count) => resolve(count),
+        reply: (_seq, _port, errno) => resolve({ errno }),
+        replyCount: (_seq, _port, count) => resolve({ count }),
       },
-      false,
+      true,
     );
     guard.takes(1, 0);
   });
 }
 
-it.each<[LegCheck[], number]>([
-  [['done'], REGIONS],
-  [['late', 'late', 'done'], REGIONS],
-  [['late'], REGIONS - 1],
-  [['late', 'failed'], REGIONS - 1],
-  [['failed', 'done'], REGIONS - 1],
-])('after the checks %j the sync count is %i', async (checks, count) => {
-  expect(await countAfter(checks)).toBe(count);
+it.each<[Situation, object]>([
+  [{ checkMs: 1 }, FULL],
+  [{ checkMs: 1, hasFailedLeg: true }, SHORT],
+  [{ checkMs: 'fails' }, SHORT],
+  [{ checkMs: 3000 }, FULL],
+  [{ checkMs: 3000, endsResync: true }, FULL],
+  [{ checkMs: 60_000 }, SHORT],
+  [{ checkMs: 60_000, endsResync: true }, REPEAT],
+  [{ checkMs: 60_000, endsResync: true, hasFailedLeg: true }, SHORT],
+])('%j gets the answer %j', async (situation, answer) => {
+  expect(await answerIn(situation)).toEqual(answer);
 });

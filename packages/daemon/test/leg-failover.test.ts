@@ -269,7 +269,7 @@ describe('an fsync that a leg fails', () => {
     await poll.start(async () => async () => device);
     for (const isCertain of [false, true]) {
       device.events++;
-      await poll.checkNow();
+      await poll.checkNow(200);
       expect(poll.hasFailed).toBe(isCertain);
     }
     poll.close();

@@ -132,12 +132,22 @@ esac
 echo "fine: $m"
 `;
 
-/** Plays a part of the story in all mirrors at once; returns what each said. */
+const STORY_SECONDS = 170;
+
+/**
+ * Plays a part of the story in all mirrors at once, and returns each story's output. A story that hangs ends
+ * with its last commands and the mirror's state.
+ */
 async function playAll(machine: Machine, part: 'live' | 'remove'): Promise<Map<string, string>> {
   const names = patients.map(({ name }) => name).join(' ');
   const { stdout } = await machine.run(
-    `for m in ${names}; do sh /run/tmp/story.sh $m ${part} > /run/tmp/$m.said 2>&1 & done; wait
-     for m in ${names}; do echo "== $m"; cat /run/tmp/$m.said; done`,
+    `cd /run/tmp; all='${names}'
+     play() {
+       timeout ${STORY_SECONDS} sh -x story.sh $1 ${part} 2> $1.trace ||
+         { tail -4 $1.trace; dmsetup info $1; timeout 30 dmsetup status --noflush $1; }
+     }
+     for m in $all; do play $m > $m.said 2>&1 & done; wait
+     for m in $all; do echo "== $m"; cat $m.said; done`,
     { timeoutMs: 500_000 },
   );
   const said = new Map<string, string>();

@@ -97,8 +97,8 @@ const MANY_PROCESSES: readonly Mutation[] = [
 const PROMPT_EVENTS: Mutation = {
   name: 'prompt events',
   file: 'packages/daemon/src/leg-health/count-guard.ts',
-  find: 'isChecked && this.#mayMissEvent',
-  replace: `isChecked && this.#mayMissEvent && require(${JSON.stringify(join(HERE, 'src/system/system.ts'))}).currentSystem()?.eventLagMsMax !== undefined`,
+  find: 'port, this.#mayMissEvent',
+  replace: `port, this.#mayMissEvent && require(${JSON.stringify(join(HERE, 'src/system/system.ts'))}).currentSystem()?.eventLagMsMax !== undefined`,
 };
 
 function standIns(): Plugin {

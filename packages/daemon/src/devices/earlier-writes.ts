@@ -93,7 +93,7 @@ export async function awaitEarlierWrites(
 
 /**
  * For a mirror whose worker waits for the daemon, and so holds all new writes: resolves when the legs have ended
- * theirs. All mirrors wait meanwhile, so this gives up after a short time. Never rejects.
+ * theirs. The mirror's I/O waits meanwhile, so this gives up after a short time. Never rejects.
  */
 export async function awaitLegWrites(find: () => Promise<WriteCounters | null> | undefined): Promise<void> {
   let isWanted = true;

@@ -7,8 +7,11 @@ import type { LegCheck } from './event-poll.js';
 /** A work queue raises the event of a failed leg (dm-raid1.c, fail_mirror). On a busy processor that takes time. */
 const EVENT_LAG_MS = 100;
 
-/** A busy machine can make a check late, and `dmsetup status` should not show a short count for that. */
-const LATE_CHECKS_MAX = 5;
+/** The thread pool may be busy with a dead disk, and the failover's query of the letters waits for this check. */
+const FIRST_CHECK_MS_MAX = 200;
+
+/** Without a sign of a failure the answer waits for a busy machine. The kernel repeats a request after 15 s. */
+const SECOND_CHECK_MS_MAX = 10_000;
 
 interface GuardedTable extends LateAnswers {
   readonly regionCount: number;
@@ -19,7 +22,7 @@ interface GuardedTable extends LateAnswers {
   /** The kernel's worker has not received a full count yet. */
   readonly awaitsFullCount: () => boolean;
   /** Looks for failed legs. Null: the legs are not watched. */
-  readonly check: () => Promise<LegCheck> | null;
+  readonly check: (msMax: number) => Promise<LegCheck> | null;
   readonly mayHaveFailedLeg: () => boolean;
   /** Called before a count is sent. */
   readonly onCount: (count: number) => void;
@@ -60,9 +63,8 @@ export class CountGuard {
   takes(seq: number, port: number): boolean {
     const checking = this.#check();
     void checking?.then(async (first) => {
-      const isChecked = first !== 'failed';
-      const isDue = isChecked && this.#mayMissEvent;
-      this.#answer(seq, port, isDue ? await this.#checkAgain(first) : isChecked);
+      if (first === 'failed') return this.#answer(seq, port, first);
+      this.#answer(seq, port, this.#mayMissEvent ? await this.#checkAgain(first) : 'done');
     });
     return checking !== null;
   }
@@ -70,8 +72,8 @@ export class CountGuard {
   /** An fsync that is under way at the end of a resync may fail just before the kernel erases the letters. */
   #check(): Promise<LegCheck> | null {
     const { check, writeCounters } = this.#table;
-    if (!this.endsResync || writeCounters === undefined) return check();
-    return awaitLegWrites(writeCounters).then(() => check() ?? 'done');
+    if (!this.endsResync || writeCounters === undefined) return check(FIRST_CHECK_MS_MAX);
+    return awaitLegWrites(writeCounters).then(() => check(FIRST_CHECK_MS_MAX) ?? 'done');
   }
 
   /** Before its first count, the kernel has written nothing to a table that begins in sync. */
@@ -80,20 +82,20 @@ export class CountGuard {
     return (this.#hasResynced || !awaitsFullCount()) && !mayHaveFailedLeg();
   }
 
-  /** The request may have overtaken the event of the failure that caused it. False: that cannot be ruled out. */
-  async #checkAgain(first: LegCheck): Promise<boolean> {
+  /** The request may have overtaken the event of the failure that caused it. */
+  async #checkAgain(first: LegCheck): Promise<LegCheck> {
     const { check, writeCounters } = this.#table;
     const mayHold = writeCounters !== undefined && (await mayHoldWrite(writeCounters, EVENT_LAG_MS));
-    let last = mayHold ? 'late' : first;
-    for (let round = 0; last === 'late' && round < LATE_CHECKS_MAX; round++) last = (await check()) ?? 'done';
-    return last === 'done';
+    return mayHold || first === 'late' ? ((await check(SECOND_CHECK_MS_MAX)) ?? 'done') : first;
   }
 
-  #answer(seq: number, port: number, isChecked: boolean): void {
+  #answer(seq: number, port: number, check: LegCheck): void {
     const { regionCount, isServed, whenServed, reply, replyCount, mayHaveFailedLeg, onCount } = this.#table;
     const inSync = isServed() ? this.#table.count() : null;
-    if (inSync === null) return whenServed(() => reply(seq, port, Errno.EAGAIN));
-    const count = isChecked && !mayHaveFailedLeg() ? inSync : Math.min(inSync, regionCount - 1);
+    // After a short count an idle kernel would never ask again, nor raise the event that `dmsetup wait` waits for.
+    const isUndecided = check === 'late' && this.#table.awaitsFullCount() && !mayHaveFailedLeg();
+    if (inSync === null || isUndecided) return whenServed(() => reply(seq, port, Errno.EAGAIN));
+    const count = check === 'done' && !mayHaveFailedLeg() ? inSync : Math.min(inSync, regionCount - 1);
     onCount(count);
     replyCount(seq, port, count);
   }

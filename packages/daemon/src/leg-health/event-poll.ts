@@ -1,9 +1,6 @@
 import { POLL_MS, withTimeout } from '@dmlog/base';
 import type { MapperDevice } from '../devices/mapper-control.js';
 
-/** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
-export const EVENT_CHECK_MS_MAX = 200;
-
 /** How a search for failed legs has ended. It says nothing about the legs. */
 export type LegCheck = 'done' | 'late' | 'failed';
 
@@ -47,9 +44,9 @@ export class EventPoll {
     if (!this.#isClosed) setTimeout(() => void this.poll(), POLL_MS.progress).unref();
   }
 
-  /** Resolves when all events until now are judged, or as late after {@link EVENT_CHECK_MS_MAX}. */
-  checkNow(): Promise<LegCheck> {
-    return awaitCheck(this.#check(), EVENT_CHECK_MS_MAX);
+  /** Resolves when all events until now are judged, or as late after `msMax`. */
+  checkNow(msMax: number): Promise<LegCheck> {
+    return awaitCheck(this.#check(), msMax);
   }
 
   close(): void {

@@ -2,7 +2,7 @@ import type { DiskLog } from '@dmlog/log';
 import { isCopying } from '@dmlog/log/internal';
 import { findEvents, mapperControl } from '../devices/live-mirror.js';
 import { isSyncEventDue } from '../devices/mirror-events.js';
-import { awaitCheck, EVENT_CHECK_MS_MAX, type LegCheck } from '../leg-health/event-poll.js';
+import { awaitCheck, type LegCheck } from '../leg-health/event-poll.js';
 import { type Polled, TableEvents } from './table-events.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
@@ -58,12 +58,12 @@ export class LegStatusWatch {
     return this.showsFailure || this.#areDue;
   }
 
-  /** Resolves when {@link mayShowFailure} is up to date, or soon as late. Null: events are not watched. */
-  check(): Promise<LegCheck> | null {
+  /** Resolves when {@link mayShowFailure} is up to date, or as late after `msMax`. Null: events are not watched. */
+  check(msMax: number): Promise<LegCheck> | null {
     const { disk, mirror } = this.#init;
     if (this.#areDue && this.#starting !== null)
-      return awaitCheck(this.#starting, disk === null ? CORE_START_MS_MAX : EVENT_CHECK_MS_MAX);
-    if (this.#events.isPolling) return this.#events.checkNow();
+      return awaitCheck(this.#starting, disk === null ? CORE_START_MS_MAX : msMax);
+    if (this.#events.isPolling) return this.#events.checkNow(msMax);
     // A restored core log may not know yet that its table is the live one.
     return this.#areDue && disk === null && mirror.isLive ? Promise.resolve('done') : null;
   }

@@ -42,7 +42,7 @@ export class SyncCount {
         regionCount: log.parameters.regionCount,
         count: () => log.summary().inSyncCount,
         awaitsFullCount: () => this.fullCounts === 0,
-        check: () => letters.check(),
+        check: (msMax) => letters.check(msMax),
         mayHaveFailedLeg: () => letters.mayShowFailure,
         onCount: (count) => this.#record(count),
         ...init,

@@ -76,8 +76,8 @@ export class TableEvents {
   }
 
   /** See `EventPoll.checkNow`. */
-  checkNow(): Promise<LegCheck> {
-    return this.#poll.checkNow();
+  checkNow(msMax: number): Promise<LegCheck> {
+    return this.#poll.checkNow(msMax);
   }
 
   close(): void {

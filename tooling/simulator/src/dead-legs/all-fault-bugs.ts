@@ -68,8 +68,8 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     seed: 9_440_054,
     on: LOCAL,
     file: 'packages/daemon/src/leg-health/count-guard.ts',
-    find: 'isDue ? await',
-    replace: 'false ? await',
+    find: 'await this.#checkAgain(first)',
+    replace: "'done'",
   },
   {
     name: 'all faults: a repeated query of the status voids the letters',

@@ -76,7 +76,7 @@ export class LegEvents {
         writeCounters: legs?.writeCounters?.bind(legs),
         count: () => (log.hasFullCount ? regionCount : null),
         awaitsFullCount: () => isSyncEventDue(log.daemonValues),
-        check: () => this.#check(),
+        check: (msMax) => this.#check(msMax),
         mayHaveFailedLeg: () => log.replica.mayHaveLostWrites,
         onCount: (count) => {
           if (count === regionCount) log.tellCount();
@@ -155,8 +155,8 @@ export class LegEvents {
     return !this.#isClosed && legs?.mirror !== undefined && log.state === 'live';
   }
 
-  async #check(): Promise<LegCheck> {
-    const events = await this.#poll.checkNow();
+  async #check(msMax: number): Promise<LegCheck> {
+    const events = await this.#poll.checkNow(msMax);
     if (this.#areLettersDue) return (await this.#checkLetters()) ? 'done' : 'failed';
     return events;
   }
