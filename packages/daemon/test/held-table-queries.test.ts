@@ -39,6 +39,7 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
     labelled: {
       survey: async () => LEGS,
       readRecord: async () => ({ devices: LEGS }),
+      unwritten: () => null,
     } as unknown as LabelledLegs,
     legs: null,
     memory: null,

@@ -235,6 +235,20 @@ describe('the copies of a held table', () => {
     expect(copies.isBusy).toBe(false);
     expect(legs.map(({ pages }) => pages)).toEqual(['11111111', '22222222', '33333333', '23444444']);
   });
+
+  it("write to a bare mirror's stale leg only what differs or cannot be read", async () => {
+    const legs = [new Leg('good', 1), new Leg('equal', 1), new Leg('old', 2), new Leg('bad', 3, 1)];
+    (legs[1] as Leg).failsWrites = true;
+    const table = legs.map(({ place }) => ({ ...place, identity: place.name, sequence: null }));
+    const devices = table.map((leg, i) => ({ ...leg, staleSince: i === 0 ? null : 1, isNew: false }));
+    const copies = new CopiesToStaleLegs({
+      parameters: { regionSizeSectors: 8, targetSectors: 8 * PAGES },
+      legs: { survey: async () => table, readRecord: async () => ({ devices }) as unknown as ImageRecord },
+      openLegs: async (places) => legs.filter(({ place }) => place.name === places[0]?.name),
+    });
+    expect(await copies.copy(1)).toEqual([true, true, true, true]);
+    expect(legs.map(({ pages }) => pages)).toEqual(['11111111', '11111111', '21222222', '31333333']);
+  });
 });
 
 describe('the limits of copies', () => {

@@ -338,6 +338,8 @@ const STORY_SEEDS = [
   13_112_507,
   // The first leg is pulled after a hot write, and the daemon sees the read device go during `down`.
   7_120_081,
+  // A held table writes nothing that its stale leg has already.
+  1_120_001,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

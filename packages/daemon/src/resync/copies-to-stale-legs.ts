@@ -35,6 +35,7 @@ export class CopiesToStaleLegs {
   /** Regions that have reached all legs. The kernel asks before each read, however small. */
   readonly #done = new Map<number, boolean[]>();
   #buffer: Uint8Array | null = null;
+  #oldData: Uint8Array | null = null;
   readonly #enqueue = serialQueue();
 
   constructor(init: CopiesToStaleLegsInit) {
@@ -73,12 +74,12 @@ export class CopiesToStaleLegs {
       current[at] = isSource;
       if (opened === undefined) continue;
       if (isSource) sources.push(opened);
-      else stale.set(opened, at);
+      else stale.set(legs.unwritten === undefined ? this.#withoutEqualWrites(opened) : opened, at);
     }
     const regionBytes = parameters.regionSizeSectors * SECTOR_BYTES;
     const from = region * regionBytes;
     const length = Math.min(regionBytes, parameters.targetSectors * SECTOR_BYTES - from);
-    this.#buffer ??= alignedBuffer(Math.max(BLOCK_BYTES, Math.min(regionBytes, BUFFER_BYTES_MAX)));
+    this.#buffer ??= this.#newBuffer();
     const job = { sources, buffer: this.#buffer, isAborted: () => false, onRewritten: () => {} };
     // One at a time, because a leg that fails would end the copy for the others.
     for (const [leg, at] of sources.length > 0 ? stale : [])
@@ -87,5 +88,28 @@ export class CopiesToStaleLegs {
     if (this.#done.size >= DONE_MAX) this.#done.clear();
     if (current.length > 0 && !current.includes(false)) this.#done.set(region, current);
     return current;
+  }
+
+  /** The image of a held table is not trusted, so only the leg shows what it lacks. A write would fill a thin disk. */
+  #withoutEqualWrites(leg: LegIo): LegIo {
+    return {
+      place: leg.place,
+      read: (target, position) => leg.read(target, position),
+      close: () => leg.close(),
+      write: async (data, position) => {
+        this.#oldData ??= this.#newBuffer();
+        const old = this.#oldData.subarray(0, data.byteLength);
+        const isEqual = await leg.read(old, position).then(
+          () => Buffer.compare(old, data) === 0,
+          () => false,
+        );
+        if (!isEqual) await leg.write(data, position);
+      },
+    };
+  }
+
+  #newBuffer(): Uint8Array {
+    const regionBytes = this.#init.parameters.regionSizeSectors * SECTOR_BYTES;
+    return alignedBuffer(Math.max(BLOCK_BYTES, Math.min(regionBytes, BUFFER_BYTES_MAX)));
   }
 }
