@@ -343,6 +343,8 @@ const STORY_SEEDS = [
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];
+/** The first leg dies just after the drop of a rebuild's target. */
+const UNEXCUSED_STORY = { seed: 1_121_038, without: ['failed-target', 'second-fault'] } as const;
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;
@@ -370,7 +372,8 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     ...LABEL_SEEDS,
     ...STORY_SEEDS,
   ]);
-  await runAll(path, [...seeds].map(orderOf).values(), {
+  const orders = [...[...seeds].map(orderOf), { ...orderOf(UNEXCUSED_STORY.seed), ...UNEXCUSED_STORY }];
+  await runAll(path, orders.values(), {
     threads: Math.min(2, availableParallelism()),
     onReport: (report) => {
       coverage.add(report.coverage);

@@ -124,6 +124,12 @@ export class SurvivorCheck {
     return this.#isOnlyUnread;
   }
 
+  /** Whether these legs pass the check now. The table must be at its POSTSUSPEND. Never rejects. */
+  async areAlive(legs: readonly RecordedLeg[]): Promise<boolean> {
+    const found = await this.#findAlive(legs);
+    return found?.hasLetters === true && legs.every((leg) => found.alive.includes(leg.deviceNumber ?? ''));
+  }
+
   /** The same table takes writes again. */
   resumes(): void {
     this.#check.resumes();

@@ -240,6 +240,7 @@ export class ServedLog implements Served, IoTable {
       this.#io.isReading ||
       this.#memory?.isWriting === true ||
       this.copier?.isBusy === true ||
+      this.#resync?.catchUp?.isBusy === true ||
       this.#guards.held?.isCopying === true
     );
   }
@@ -305,6 +306,10 @@ export class ServedLog implements Served, IoTable {
     return this.#mirrorLegs.survivors?.outcome ?? null;
   }
 
+  get caughtUpLegs(): readonly string[] {
+    return this.#resync?.catchUp?.completeLegs ?? [];
+  }
+
   get hasLostWrites(): boolean {
     return this.#mirrorLegs.facts.hasLostWrites;
   }
@@ -333,6 +338,7 @@ export class ServedLog implements Served, IoTable {
     this.counters.requests++;
     if (this.#guards.takes(view, port, effects)) return;
     if (this.#imageStart?.defers(view, port) === true) return effects.later();
+    if (this.#resync?.catchUp?.defers(view, port) === true) return effects.later();
     this.#guards.drain?.observe(view);
     if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
     if (view.type === RequestType.RESUME) {

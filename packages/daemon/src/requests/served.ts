@@ -241,6 +241,8 @@ export interface Served {
    * the record names each leg that has failed. Absent or null: there was no check.
    */
   readonly endCheck?: 'sure' | 'unsure' | null;
+  /** See `SourceCatchUp.completeLegs`. */
+  readonly caughtUpLegs?: readonly string[];
   /** This bare table had the wrong leg first, and the kernel has held its writes for the next one. */
   readonly hasHeldWrites?: boolean;
   /** After this log's DTR: the logs of the mirror's earlier tables, whose DTR found no daemon. */

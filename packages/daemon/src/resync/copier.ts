@@ -155,6 +155,11 @@ export class Copier implements ServedCopier {
     return this.#isOnDemand ? this.#onDemand.failed : failedLegsOf(this.#state);
   }
 
+  /** The regions whose IN_SYNC is not answered yet. */
+  get awaitedRegions(): number[] {
+    return this.#queries.flatMap(({ region }) => (region === WORK ? [] : region));
+  }
+
   /** The legs that the plan copies from. It outlives the daemon. */
   get sourceCount(): number {
     return isDaemonCopying(this.#state) ? this.#state.legs.length : 0;

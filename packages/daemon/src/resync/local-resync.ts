@@ -9,8 +9,16 @@ import {
   ResyncMode,
   suitsCopier,
 } from '@dmlog/legs/internal';
-import { CoreLog, type DirtyLog, DiskLog, type Effects, type ImageRecord, readImageRecord } from '@dmlog/log';
-import { type ImageSubject, judgeRecord } from '@dmlog/log/internal';
+import {
+  CoreLog,
+  type DirtyLog,
+  DiskLog,
+  type Effects,
+  type ImageRecord,
+  type RecordedLeg,
+  readImageRecord,
+} from '@dmlog/log';
+import { type ImageSubject, isComplete, judgeRecord } from '@dmlog/log/internal';
 import { mayWriteLegs } from '../devices/live-mirror.js';
 import type { Legs } from '../devices/opened-store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
@@ -19,6 +27,7 @@ import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
 import type { OnDemandInit } from './on-demand-rebuild.js';
 import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
+import { SourceCatchUp } from './source-catch-up.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
@@ -36,6 +45,8 @@ export interface LocalResyncInit
 /** Gives the log of one machine's mirror a {@link Copier}, and plans its work when the table begins. */
 export class LocalResync {
   readonly copier: Copier;
+  /** Null until the kernel may write the first of several sources alone. */
+  catchUp: SourceCatchUp | null = null;
   readonly #log: CoreLog;
   readonly #init: LocalResyncInit;
 
@@ -59,7 +70,9 @@ export class LocalResync {
       recordFirstAlone: async () => {
         // A pulled leg takes no write, so it cannot get ahead of the others.
         if (mirror.recorded?.devices[0]?.staleSince === null && (await arePulled([0]))) return true;
+        this.catchUp ??= this.#openCatchUp();
         if (!(await mirror.recordFirstAlone())) return false;
+        this.catchUp?.recordedAsStale();
         // Direct reads begin again with the legs of the new record.
         await init.stopDirectReads(init.uuid);
         return true;
@@ -172,11 +185,35 @@ export class LocalResync {
     const others = this.#init.otherTables();
     // With `sync` a new device may have a log of other data.
     if (disk.parameters.syncMode !== 'default' && others.length === 0) return null;
+    const caughtUp = others.length === 1 ? (others[0]?.caughtUpLegs ?? []) : [];
+    if (record !== null && caughtUp.length > 0) return withComplete(record, caughtUp);
     if (record?.hasSurvivors === true) return { ...record, tracksLegs: true };
     if (this.#wasBegun || this.#init.mirror.facts.former.isOnRecord === true) return record;
     // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
     // like a power cut: it takes from each leg only what no fsync has covered.
     return others.some(hasMetFailure) ? null : record;
+  }
+
+  /** Call it while the record still has the sources as complete. Null: it is not known that they are. */
+  #openCatchUp(): SourceCatchUp | null {
+    const log = this.#log;
+    const { recorded, survivors, failures, syncCount } = this.#init.mirror;
+    if (!(log instanceof DiskLog) || log.hasLostState || recorded === null || survivors === null) return null;
+    const isSound = ({ deviceNumber }: RecordedLeg): boolean =>
+      !failures.unsound.includes(deviceNumber ?? '');
+    const devices = recorded.devices.slice(0, recorded.inTable).filter(isComplete).filter(isSound);
+    const sources = placesOf({ ...recorded, devices, inTable: devices.length });
+    if (sources === null || sources.length < 2 || devices[0] !== recorded.devices[0]) return null;
+    if (readImageRecord(log.image)?.tracksLegs !== true) return null;
+    return new SourceCatchUp({
+      ...this.#init,
+      log,
+      sources,
+      awaitedRegions: this.copier.awaitedRegions,
+      openLegs: this.#init.openLegs ?? openLegs,
+      check: () => survivors.areAlive(devices),
+      isInDoubt: () => !survivors.areLettersReliable || syncCount.hasReportedFull || !devices.every(isSound),
+    });
   }
 
   async #openLegs(mayLackLegs: boolean): Promise<readonly LegIo[] | null> {
@@ -196,6 +233,14 @@ export class LocalResync {
     if (found !== null) return describes(recorded, found) ? places : null;
     return places !== null && !mirror.acknowledgesFailed && (await mayWriteLegs(places)) ? places : null;
   }
+}
+
+/** `legs`: `major:minor` in the table that the record describes. */
+function withComplete(record: ImageRecord, legs: readonly string[]): ImageRecord {
+  const devices = record.devices.map((leg, at) =>
+    at < record.inTable && legs.includes(leg.deviceNumber ?? '') ? { ...leg, staleSince: null } : leg,
+  );
+  return { ...record, devices, tracksLegs: true };
 }
 
 function hasMetFailure({ counters, log, hasHeldWrites, endCheck }: Served): boolean {

@@ -64,6 +64,14 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     replace: 'false',
   },
   {
+    name: 'all faults: sources count as complete without the writes that a failed target has cost them',
+    seed: 1_121_038,
+    on: LOCAL,
+    file: 'packages/daemon/src/resync/source-catch-up.ts',
+    find: ' || !(await this.#copy())',
+    replace: '',
+  },
+  {
     name: 'all faults: a sync count overtakes the event of a failed fsync',
     seed: 9_440_054,
     on: LOCAL,
