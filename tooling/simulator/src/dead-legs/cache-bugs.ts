@@ -7,7 +7,6 @@ import {
   ONE_PAGE_TEST,
   UNCHECKED_BARE_END,
   UNCHECKED_CORE_END,
-  UNCHECKED_CORE_RESTART,
   UNCHECKED_SHARED_END,
   UNCOPIED_HELD_READS,
   UNCOUNTED_CORE_WRITES,
@@ -18,6 +17,13 @@ const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
   on: 'dead legs',
   needs: (world) => world.losesCachesDegraded === true,
 };
+
+/** As `given`: a leg takes long to report a lost cache to the failover, so that tables often end meanwhile. */
+const SLOW_FAILED_FLUSH = change(
+  'daemon/src/failover/leg-probe.ts',
+  'await flush([leg]);',
+  'await flush([leg]).catch((error) => new Promise((_, reject) => setTimeout(() => reject(error), 800)));',
+);
 
 /** Planted bugs that lose the only report of a lost cache. */
 export const CACHE_BUGS: readonly Mutation[] = [
@@ -80,8 +86,8 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...change('daemon/src/local-failover/served-legs.ts', '() => this.failures.flushesEnded', '() => null'),
     ...DEGRADED,
     name: "caches: end a table during the failover's flush",
-    seed: 1_403_678,
-    given: UNCHECKED_CORE_RESTART,
+    seed: 1_401_072,
+    given: SLOW_FAILED_FLUSH,
   },
   {
     ...change('daemon/src/logs/labelled-start.ts', '...facts.former, isOnRecord: true', '...facts.former'),
