@@ -1,5 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import {
+  afterLostState,
   BY_KERNEL,
   decodeResync,
   encodeResync,
@@ -210,6 +211,12 @@ describe('the plan of a resync', () => {
     expect(decodeResync(encodeResync(state))).toEqual(state);
     expect(decodeResync(0)).toEqual(BY_KERNEL);
   });
+});
+
+it('after a lost state the daemon copies only if it cannot have answered "not in sync"', () => {
+  expect(afterLostState(FROM_FIRST_LEG)).toEqual(BY_KERNEL);
+  for (const mode of [ResyncMode.REBUILD, ResyncMode.RESYNC])
+    expect(afterLostState({ mode, legs: [0, 1] })).toEqual({ mode, legs: [0, 1] });
 });
 
 describe('the copies of a held table', () => {

@@ -137,6 +137,7 @@ export { ImageContent } from './log-devices/image-content.js';
 export { judgeLocalImage, outdatedRefusal } from './log-devices/outdated-log.js';
 export { legName, OUTDATED_LOG, UNREADABLE_LOG, untrustedImageMessage } from './messages.js';
 export {
+  afterLostState,
   BY_KERNEL,
   copiesQueried,
   decodeResync,

@@ -74,6 +74,13 @@ export function withoutCopier(state: ResyncState, failed: readonly number[] = []
 }
 
 /**
+ * The plan for a table that was in use with a lost state (rule: no copy after a "not in sync"). Where the first leg is
+ * the only source, the previous daemon may have given that answer.
+ */
+export const afterLostState = (state: ResyncState): ResyncState =>
+  state.mode === ResyncMode.REBUILD && state.legs.length === 1 ? BY_KERNEL : state;
+
+/**
  * How a table with a disk log begins.
  *
  * @param record of the image. Null: it may not know of every write that a leg lacks.

@@ -122,33 +122,6 @@ describe('the source of a copy in a labelled mirror', () => {
     await machine.powerCut();
   });
 
-  it('is either of two legs after the target of their rebuild has failed under a write', async () => {
-    const { rig, machine, legs } = await boot(['a', 'b'], 'leave', ['c']);
-    const live = async () => (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
-    const states = async () => (await live())?.legs?.map(({ state }) => state);
-    const at = 10 << 20;
-    await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
-    await rig.daemon.set({ resyncRateMax: 65_536 });
-    await rig.ctl('leg add m /dev/mapper/c --no-wait');
-    // The lock keeps the drop back until the kernel has written the first leg alone.
-    const lock = await machine.start(
-      "flock /dev/mapper/control sh -c 'mkfifo /run/go; echo locked; read x </run/go'",
-    );
-    await lock.waitFor('locked', SLOW.timeout);
-    await rig.kill('c');
-    await machine.run(`${WRITE} seek=${at / BLOCK.length}`);
-    const written = () => legs.map((leg) => leg.read(DATA_AT + at, BLOCK.length).equals(BLOCK));
-    expect(written()).toEqual([true, false, false]);
-    await machine.run('echo >/run/go');
-    await rig.daemon.process.waitFor('IS DEAD', SLOW.timeout);
-    expect((await states())?.slice(0, 2)).toEqual(['complete', 'complete']);
-    expect(written()).toEqual([true, true, false]);
-    await rig.kill('a');
-    await machine.run(`${WRITE} conv=fsync`);
-    expect(legs[1]?.read(DATA_AT, BLOCK.length).equals(BLOCK)).toBe(true);
-    await machine.powerCut();
-  });
-
   it.for(['a', 'b'])('is either of them, also if a reload overtakes the drop of %s', async (dead) => {
     const { rig, machine } = await boot(['a', 'b', 'c'], 'leave');
     const states = async () =>

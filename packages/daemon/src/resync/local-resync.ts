@@ -1,6 +1,7 @@
 import { withTimeout } from '@dmlog/base';
 import { type LegIo, type LegPlace, openLegs } from '@dmlog/block-device/internal';
 import {
+  afterLostState,
   BY_KERNEL,
   describes,
   FROM_FIRST_LEG,
@@ -132,7 +133,7 @@ export class LocalResync {
       subject,
       this.#wasBegun || (verdict.kind !== 'other' && disk.parameters.syncMode === 'default'),
     );
-    this.copier.plan(state);
+    this.copier.plan(disk.hasLostState ? afterLostState(state) : state);
     if (this.#init.otherTables().some(({ copier }) => copier?.isFinishing)) this.copier.finishOnly();
     const recordsResync = state.mode !== ResyncMode.RESYNC;
     return {

@@ -1,0 +1,92 @@
+import { RequestType } from '@dmlog/protocol';
+import { describe, expect, it } from 'vitest';
+import { disk, type Machine } from '../src/index.js';
+import { startSingled } from '../src/singled.js';
+import { DATA_AT, LabelledRig } from './labelled-rig.js';
+import { SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+
+const lab = useLab();
+
+const BLOCK = Buffer.from('y\n'.repeat(2048));
+const RATE = 16_384;
+/** The slow rebuild does not get this far. */
+const UNCOPIED = 10 << 20;
+
+const writeAt = (position: number): string =>
+  `yes | dd of=/dev/mapper/m bs=4k count=1 iflag=fullblock oflag=direct seek=${position / BLOCK.length}`;
+
+const KINDS = ['bare', 'labelled'] as const;
+type Kind = (typeof KINDS)[number];
+
+/** Legs a and b are complete, and c is being rebuilt. */
+async function beginRebuild(kind: Kind) {
+  const disks = { a: disk('16M'), b: disk('16M'), c: disk('16M') };
+  const rig = await LabelledRig.boot(lab(), { ...disks, log: disk('1M') });
+  await rig.wrap('a', 'b', 'c');
+  // Legs without an identity are compared at each reload, which would hide a wrong clean bit.
+  await rig.machine.run('for leg in a b c; do dmsetup rename $leg --setuuid LEG-$leg; done');
+  const legs = '/dev/mapper/a /dev/mapper/b';
+  await rig.ctl(
+    kind === 'bare' ? `mirror create m --leg ${legs} --log ${rig.machine.device('log')}` : `create m ${legs}`,
+  );
+  await rig.becomes('complete', 'complete');
+  await rig.daemon.set({ resyncRateMax: RATE });
+  const dataAt = kind === 'bare' ? 0 : DATA_AT;
+  await rig.machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
+  await rig.ctl('leg add m /dev/mapper/c --no-wait');
+  const legsWithBlockAt = (position: number): string[] =>
+    Object.entries(disks).flatMap(([name, leg]) =>
+      leg.read(dataAt + position, BLOCK.length).equals(BLOCK) ? name : [],
+    );
+  return { rig, machine: rig.machine, legsWithBlockAt };
+}
+
+/** Keeps the daemon from reloading a table while `work` runs. */
+async function withoutReloads(machine: Machine, work: () => Promise<void>): Promise<void> {
+  const lock = await machine.start(
+    "flock /dev/mapper/control sh -c 'mkfifo /run/go; echo locked; read x </run/go'",
+  );
+  await lock.waitFor('locked', SLOW.timeout);
+  await work();
+  await machine.run('echo >/run/go');
+}
+
+describe.for(KINDS)('a %s mirror loses the target of a rebuild, and writes its first leg alone', (kind) => {
+  it('both sources are complete after the drop, and the first may die', async () => {
+    const { rig, machine, legsWithBlockAt } = await beginRebuild(kind);
+    await withoutReloads(machine, async () => {
+      await rig.kill('c');
+      await machine.run(writeAt(UNCOPIED));
+    });
+    await rig.daemon.process.waitFor('IS DEAD', SLOW.timeout);
+    const log = (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
+    expect(log?.legs?.slice(0, 2).map(({ state }) => state)).toEqual(['complete', 'complete']);
+    expect(legsWithBlockAt(UNCOPIED)).toEqual(['a', 'b']);
+    await rig.kill('a');
+    await machine.run(`${writeAt(0)} conv=fsync`);
+    expect(legsWithBlockAt(0)).toEqual(['b']);
+    await machine.powerCut();
+  });
+
+  it("all legs get that write, though the daemon loses its state between the kernel's two queries", async () => {
+    const { rig, machine, legsWithBlockAt } = await beginRebuild(kind);
+    await rig.daemon.stop('SIGTERM');
+    await machine.run(`echo resyncRateMax = ${RATE} >/run/slow.toml`);
+    const faults = { loseRequest: [{ type: RequestType.IN_SYNC, nth: 2 }] };
+    rig.daemon = await startSingled(machine, { faults, args: ['--config', '/run/slow.toml'] });
+    await withoutReloads(machine, async () => {
+      await rig.kill('c');
+      const write = await machine.start(`sh -c '${writeAt(UNCOPIED)}'`);
+      await rig.daemon.process.waitFor('fault struck', SLOW.timeout);
+      await rig.daemon.stop('SIGKILL');
+      await machine.run('rm -r /run/dmlog/state');
+      await rig.heal('c');
+      rig.daemon = await startSingled(machine);
+      expect(await write.exited).toBe(0);
+    });
+    await rig.becomes('complete', 'complete', 'complete');
+    expect(legsWithBlockAt(UNCOPIED)).toEqual(['a', 'b', 'c']);
+    await machine.powerCut();
+  });
+});
