@@ -4,6 +4,7 @@ import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
 import { keepsAllLegs, type LegFault } from './parameters.js';
 import type { Site } from './site.js';
+import { drawTargetFault, rebuildTargetOf } from './target-faults.js';
 
 /** The world as its faults see it. */
 export interface FaultSite extends Site {
@@ -56,6 +57,8 @@ export class LegFaults {
   draw(): LegFault | null {
     const { random, parameters, hosts, ledger } = this.#site;
     if (parameters.firstRegionCount !== undefined) return this.#drawForGrowth();
+    const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.faults);
+    if (atTarget) return atTarget;
     if (parameters.hotNodeIds.length > 0) return this.#drawForHotExtents();
     // A resync after a power cut is short, and must be met by faults all the same.
     if (parameters.meetsResyncs && ledger.isEveryLegComplete) {
@@ -110,6 +113,8 @@ export class LegFaults {
     const disk = random.pick(disks);
     const broken = random.shuffled(disks).find(({ worksForAll }) => !worksForAll);
     switch (name) {
+      case 'failTarget':
+        return this.#cutPath(rebuildTargetOf(site) ?? disk, hosts);
       case 'cutPath':
         return this.#cutPath(disk, random.chance(0.5) ? hosts : [host]);
       case 'unplug':

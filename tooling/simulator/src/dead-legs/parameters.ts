@@ -1,6 +1,7 @@
 import { familyOf, isHarsh, isInBand, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
+import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from './target-faults.js';
 
 const LEG_FAULTS = [
   'cutPath',
@@ -15,7 +16,7 @@ const LEG_FAULTS = [
   'wait',
 ] as const;
 const NODE_FAULTS = ['crash', 'cutOff', 'leave'] as const;
-export type LegFault = (typeof LEG_FAULTS | typeof NODE_FAULTS)[number] | 'loseState';
+export type LegFault = 'failTarget' | (typeof LEG_FAULTS | typeof NODE_FAULTS)[number] | 'loseState';
 
 /** What a seed decides once of a world in which legs die. */
 export interface LegParameters {
@@ -74,6 +75,8 @@ export interface LegParameters {
   readonly cacheLossRate: number;
   /** That also happens while another leg is missing or being rebuilt. */
   readonly losesCachesDegraded?: true;
+  /** See `target-faults.ts`. */
+  readonly failsTargets?: true;
   /** The network is wild, requests are lost, and daemons stay away. See `LinkFaults`. */
   readonly hasLinkFaults?: true;
   /** The share of reads in all I/O, and with caches that of fsyncs in the rest. */
@@ -239,7 +242,7 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared dead legs');
   const grows = clustered && meetsGrowth(seed);
-  const regionCount = grows ? 16 : random.pick([3, 6, 12]);
+  const regionCount = grows ? 16 : failsTargets(seed) ? TARGET_REGION_COUNT : random.pick([3, 6, 12]);
   const drawnSteps = random.pick([1500, 3000, 6000]);
   const world: Omit<LegParameters, keyof ReadParameters> = {
     kind: random.chance(0.8) || clustered ? 'disk' : 'core',
@@ -282,6 +285,7 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
     meetsResyncs: seed % 2 === 1,
     eventLagMsMax: eventLagOf(seed),
     hasStackedLegs: !clustered && seed % 8 === 0,
+    ...(failsTargets(seed) && TARGET_PARAMETERS),
   };
   const cold = { ...world, ...readParametersOf(seed, world) };
   const drawn = familyOf(seed).startsWith('hot extents') ? withHotExtents(cold, random, steps) : cold;

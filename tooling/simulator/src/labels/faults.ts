@@ -1,4 +1,5 @@
 import { GROWTH_FAULTS_MAX } from '../dead-legs/faults.js';
+import { drawTargetFault, rebuildTargetOf } from '../dead-legs/target-faults.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
@@ -35,6 +36,8 @@ export class LabelFaults {
     const { random, parameters, hosts, harm, ledger, exposure } = this.#site;
     if (random.chance(REPAIR_CHANCE)) return 'repair';
     if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
+    const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.labelFaults);
+    if (atTarget) return atTarget;
     const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
     if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
       return random.pick(['cutPath', 'cutPath', 'repair']);
@@ -96,6 +99,8 @@ export class LabelFaults {
     const host = random.pick(hosts);
     const disk = random.pick(disks.filter(({ state }) => state !== 'dead'));
     switch (name) {
+      case 'failTarget':
+        return this.#fail((rebuildTargetOf(this.#site) as LabelledDisk | null) ?? disk, hosts);
       case 'cutPath':
       case 'unplug':
         return this.#fail(disk, name === 'unplug' ? null : random.chance(0.5) ? hosts : [host]);

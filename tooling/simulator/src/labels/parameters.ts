@@ -8,6 +8,7 @@ import {
   meetsDegradedLosses,
   meetsGrowth,
 } from '../dead-legs/parameters.js';
+import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from '../dead-legs/target-faults.js';
 import { familyOf, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
@@ -27,7 +28,7 @@ const FAULTS = [
   'reload',
   'down',
 ] as const;
-export type LabelFault = (typeof FAULTS)[number] | 'move' | 'crash' | 'cutOff';
+export type LabelFault = (typeof FAULTS)[number] | 'move' | 'crash' | 'cutOff' | 'failTarget';
 
 /** What a seed decides once of a world with a labelled mirror. */
 export interface LabelParameters extends LegParameters {
@@ -88,7 +89,11 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared labels');
   const nodeIds = clustered ? [1, 2, 3].slice(0, random.pick([2, 2, 3])) : [1];
-  const regionCount = meetsGrowth(seed) ? 16 : random.pick([3, 6, 12]);
+  const regionCount = meetsGrowth(seed)
+    ? 16
+    : failsTargets(seed)
+      ? TARGET_REGION_COUNT
+      : random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
   const directNodeIds = random.chance(0.85) ? nodeIds : [];
   const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35) && !meetsRebuilds(seed);
@@ -146,6 +151,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     hotNodeIds: directNodeIds,
     hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
     commandMsMax: random.pick([20, 200, 600]),
+    ...(failsTargets(seed) && TARGET_PARAMETERS),
   };
   if (meetsAllFaults(seed)) {
     const labelFaults = [...world.labelFaults, ...ALL_FAULTS, ...(clustered ? (['cutOff'] as const) : [])];
