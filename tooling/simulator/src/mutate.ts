@@ -238,6 +238,13 @@ export const LOADED_TABLES_KNOWN = change(
   '',
 );
 
+/** A daemon without its state copies the regions that the kernel asks about, even from a single source. */
+export const COPIES_AFTER_LOST_STATE = change(
+  'daemon/src/resync/local-resync.ts',
+  'afterLostState(state)',
+  'state',
+);
+
 const IDLE_KERNEL = 'daemon/src/cluster/resync/idle-kernel.ts';
 
 /** A timer to wake an idle kernel outlives its reason. */

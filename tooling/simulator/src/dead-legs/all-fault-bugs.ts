@@ -1,4 +1,10 @@
-import { EARLY_TESTS, LOADED_TABLES_KNOWN, type Mutation, UNCOPIED_HELD_READS } from '../mutate.js';
+import {
+  COPIES_AFTER_LOST_STATE,
+  EARLY_TESTS,
+  LOADED_TABLES_KNOWN,
+  type Mutation,
+  UNCOPIED_HELD_READS,
+} from '../mutate.js';
 
 const LOCAL = 'all faults and dead legs';
 const SHARED = 'all faults and shared dead legs';
@@ -28,7 +34,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/logs/served-log.ts',
     find: '&& this.#awaitsReload',
     replace: '&& false',
-    given: UNCOPIED_HELD_READS,
+    given: [UNCOPIED_HELD_READS, COPIES_AFTER_LOST_STATE],
   },
   {
     name: 'all faults: a complete leg becomes stale in favour of a pulled one',
