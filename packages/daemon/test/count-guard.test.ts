@@ -8,19 +8,30 @@ const [FULL, SHORT, REPEAT] = [{ count: REGIONS }, { count: REGIONS - 1 }, { err
 interface Situation {
   /** How long each check takes. */
   readonly checkMs: number | 'fails';
+  /** The same for the checks after the first. */
+  readonly laterMs?: number | 'fails';
   readonly endsResync?: boolean;
   readonly hasFailedLeg?: boolean;
 }
 
 /** The answer to GET_SYNC_COUNT for a mirror in sync. */
-function answerIn({ checkMs, endsResync = false, hasFailedLeg = false }: Situation): Promise<object> {
+function answerIn({
+  checkMs,
+  laterMs = checkMs,
+  endsResync = false,
+  hasFailedLeg = false,
+}: Situation): Promise<object> {
+  let checks = 0;
   return new Promise((resolve) => {
     const guard = new CountGuard(
       {
         regionCount: REGIONS,
         count: () => REGIONS,
         awaitsFullCount: () => endsResync,
-        check: async (msMax) => (checkMs === 'fails' ? 'failed' : checkMs > msMax ? 'late' : 'done'),
+        check: async (msMax) => {
+          const ms = checks++ === 0 ? checkMs : laterMs;
+          return ms === 'fails' ? 'failed' : ms > msMax ? 'late' : 'done';
+        },
         mayHaveFailedLeg: () => hasFailedLeg,
         onCount: () => {},
         isServed: () => true,
@@ -38,6 +49,8 @@ it.each<[Situation, object]>([
   [{ checkMs: 1 }, FULL],
   [{ checkMs: 1, hasFailedLeg: true }, SHORT],
   [{ checkMs: 'fails' }, SHORT],
+  [{ checkMs: 'fails', laterMs: 1 }, SHORT],
+  [{ checkMs: 3000, laterMs: 'fails' }, SHORT],
   [{ checkMs: 3000 }, FULL],
   [{ checkMs: 3000, endsResync: true }, FULL],
   [{ checkMs: 60_000 }, SHORT],

@@ -37,8 +37,7 @@ const OPEN = {
   'start-before-fence':
     'A founder knows no lost members. So no mirror starts before the fencing, as under Pacemaker.',
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
-  'failed-target':
-    "On one machine, only the first leg is complete from the failure of a rebuild's target to its drop.",
+  'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
   'unlogged-write':
     'The kernel writes a lone labelled leg though its log fails. No fault comes until the daemon can have retried.',
   'all-written':
