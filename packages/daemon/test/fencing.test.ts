@@ -192,7 +192,15 @@ it('in a labelled mirror no mark is answered until a lost writer is back, and it
     const logger = pino({ level: 'silent' });
     return {
       controls,
-      gate: new FenceGate({ host, losses: new Losses(), kept: null, logger, onLoss() {}, onClose() {} }),
+      gate: new FenceGate({
+        host,
+        losses: new Losses(),
+        kept: null,
+        listNodes: null,
+        logger,
+        onLoss() {},
+        onClose() {},
+      }),
     };
   }) as [Gated, Gated];
   const holdsAfterNotes = (): boolean => {

@@ -44,7 +44,7 @@ export interface ClusterAccess {
   readonly nodeDevices?: NodeDevices;
   /** @deprecated Use {@link nodeDevices}. */
   readonly legSite?: NodeDevices;
-  /** `listCorosyncNodes`. Absent, or without `nodeDevices`: a failed log device is left to the operator. */
+  /** `listCorosyncNodes`. Absent: no start waits for absent nodes, and a failed log device is left to the operator. */
   readonly listNodes?: () => Promise<readonly number[]>;
 }
 
@@ -65,7 +65,10 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
       ? null
       : new Reloader(permitted(access.dmsetup ?? concurrentDmsetup), logger, nodeDevices?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
-  const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
+  // Pacemaker starts no resource beside an unfenced node, and knows which nodes have left cleanly.
+  const listNodes = config.cluster.fencing === 'pacemaker' ? null : (access.listNodes ?? null);
+  const fencing =
+    (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, listNodes, state, logger);
   // Requests of user processes come from no mirror, so there are no legs to manage.
   const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
   const devices = tendsLegs ? (nodeDevices ?? null) : null;

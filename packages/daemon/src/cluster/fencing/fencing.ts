@@ -3,6 +3,7 @@ import { ShellPool } from '@dmlog/device-mapper/internal';
 import type { Logger } from '../../base/logging.js';
 import type { ClusterConfig } from '../../config/schema.js';
 import { type RuntimeState, sharedRecord } from '../../state/runtime-state.js';
+import type { ListNodes } from './absent-nodes.js';
 import { FenceGate, type ReplicaHandle } from './gate.js';
 import { Losses, LossList } from './losses.js';
 import { askPacemaker } from './pacemaker.js';
@@ -44,6 +45,7 @@ interface Inquiry {
 /** Finds out, for all clustered logs of a daemon, when a lost node cannot write any more. */
 export class Fencing {
   readonly #confirm: ConfirmFenced | null;
+  readonly #listNodes: ListNodes | null;
   readonly #state: RuntimeState | null;
   readonly #logger: Logger;
   readonly #gates = new Set<FenceGate>();
@@ -51,9 +53,15 @@ export class Fencing {
   readonly #losses = new Map<string, Losses>();
   readonly #inquiries = new Map<number, Inquiry>();
 
-  /** `confirm` null: only an operator confirms. */
-  constructor(confirm: ConfirmFenced | null, state: RuntimeState | null, logger: Logger) {
+  /** `confirm` null: only an operator confirms. For `listNodes` see `FenceGateInit`. */
+  constructor(
+    confirm: ConfirmFenced | null,
+    listNodes: ListNodes | null,
+    state: RuntimeState | null,
+    logger: Logger,
+  ) {
     this.#confirm = confirm;
+    this.#listNodes = listNodes;
     this.#state = state;
     this.#logger = logger;
   }
@@ -68,6 +76,7 @@ export class Fencing {
       host,
       losses,
       kept,
+      listNodes: this.#listNodes,
       logger: this.#logger,
       onLoss: (nodeId) => this.#inquire(nodeId),
       onClose: () => {

@@ -5,6 +5,7 @@ import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
+import { findAbsentNodes, type ListNodes } from './absent-nodes.js';
 import { type Losses, LossList, type OpenLoss } from './losses.js';
 
 const HOLD = 'fencing';
@@ -26,6 +27,8 @@ interface FenceGateInit {
   readonly host: ReplicaHandle;
   readonly losses: Losses;
   readonly kept: RuntimeRecord | null;
+  /** Null: absent nodes are fenced before a mirror starts, or cannot be listed. */
+  readonly listNodes: ListNodes | null;
   readonly logger: Logger;
   /** Called when this node learns of a loss. */
   readonly onLoss: (nodeId: number) => void;
@@ -45,10 +48,7 @@ export class FenceGate {
   constructor(init: FenceGateInit) {
     const { replica } = init.host;
     this.#init = init;
-    replica.controls.onRing = (lost) => {
-      for (const nodeId of lost) init.losses.lose(nodeId, replica.member?.ring.seq ?? 0);
-      this.#follow();
-    };
+    replica.controls.onRing = (lost) => this.#lose(lost);
     this.#follow();
   }
 
@@ -104,6 +104,21 @@ export class FenceGate {
     const { notes } = this.#init.host.replica.controls;
     notes.publish(Topic.LATE_WRITE, { isUnderWay: true });
     io.whenWritten(() => notes.publish(Topic.LATE_WRITE, { isUnderWay: false }));
+  }
+
+  /**
+   * Call it before this node founds a log with dirty regions. Any node outside the ring may still be writing them.
+   * Never rejects.
+   */
+  async loseAbsentNodes(): Promise<void> {
+    const { host, listNodes, logger } = this.#init;
+    if (listNodes !== null) this.#lose(await findAbsentNodes(host, listNodes, logger));
+  }
+
+  #lose(nodeIds: readonly number[]): void {
+    const { host, losses } = this.#init;
+    for (const nodeId of nodeIds) losses.lose(nodeId, host.replica.member?.ring.seq ?? 0);
+    this.#follow();
   }
 
   /** The node cannot write any more. */

@@ -6,6 +6,7 @@ import { BITMAP_OFFSET, distrustReason, type ImageSubject, recordFault } from '@
 import type { Logger } from '../../base/logging.js';
 import { stopStart } from '../../failover/block-stale-start.js';
 import type { ImageRead } from '../../logs/device-io.js';
+import type { FenceGate } from '../fencing/gate.js';
 import type { NamedHost } from '../legs/known-device.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
@@ -30,14 +31,36 @@ const UNREAD: ImageSubject = { legs: [], doubt: null, keepsRecord: true };
 interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
   readonly standby: SharedStandby | null;
+  readonly fence: FenceGate | null;
 }
 
-/** Checks the table with which this node founds the log, and stops it if its first leg may be stale. */
-export function judgeFounder(
-  founder: Founder,
-  image: Uint8Array,
-  logger: Logger,
-): NonNullable<ImageRead['judge']> | null {
+type Judge = NonNullable<ImageRead['judge']>;
+
+/** Checks the table with which this node founds the log, and finds the nodes that its resync has to wait for. */
+export function judgeFounder(founder: Founder, image: Uint8Array, logger: Logger): Judge | null {
+  const { replica, fence } = founder;
+  const judge = judgeTable(founder, image, logger);
+  // Halted nodes that found a longer log know each other.
+  if (fence === null || replica.image?.isFounding !== true || founder.coordinator?.growth.isUnderWay === true)
+    return judge;
+  return async (isRead, check) => {
+    const subject = await (judge?.(isRead, check) ?? check());
+    if (subject?.doubt?.copies !== false && (!isRead || mayBeInUse(founder, image)))
+      await fence.loseAbsentNodes();
+    return subject;
+  };
+}
+
+/** A node without quorum gets no new marks, so it can write only regions that are dirty. */
+function mayBeInUse({ replica }: Founder, image: Uint8Array): boolean {
+  if (replica.image?.outage.isOutdated === true) return true;
+  const header = readHeader(image);
+  const regionCount = Math.min(header.regionCount, replica.parameters.regionCount);
+  return judgeHeader(header).kind !== 'blank' && hasDirtyRegion(image, { regionCount });
+}
+
+/** Stops the table if its first leg may be stale. */
+function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge | null {
   const { uuid, replica, coordinator, standby } = founder;
   const isFounding = replica.image?.isFounding === true;
   if (isFounding && replica.isReturning)
@@ -93,7 +116,7 @@ async function waitForOthers(replica: Founder['replica']): Promise<void> {
   await waitUntil(mayFound, RECONNECT_MS, POLL_MS.peer);
 }
 
-function hasDirtyRegion(image: Uint8Array, { regionCount }: LogParameters): boolean {
+function hasDirtyRegion(image: Uint8Array, { regionCount }: Pick<LogParameters, 'regionCount'>): boolean {
   const wholeBytes = regionCount >>> 3;
   for (let region = 8 * wholeBytes; region < regionCount; region++)
     if (!isCleanIn(image, region)) return true;
