@@ -43,6 +43,8 @@ export const parametersOf = ({ regionCount, syncMode }: PlainImageInit): LogPara
 
 /** After a failed read or write, the next attempt comes this much later. */
 const RETRY_MS = 1000;
+/** Without the image all regions are in doubt, and a labelled mirror takes them for written for good. */
+const COMPARE_RETRIES = 8;
 
 /**
  * The previous writer may have died during a write, which its kernel still finishes. So the image is read
@@ -98,6 +100,7 @@ export class ImageWriter {
   /** The mirror of this member's table, as it was when the image was read to be taken over. */
   #ownMirror: ImageSubject | null = null;
   #adopting = 0;
+  #compareRetries = 0;
   #retryAtMs = 0;
   /** When the image is next read to check for late writes; 0: never. */
   #nextCheckMs = 0;
@@ -239,6 +242,7 @@ export class ImageWriter {
   /** Reads the image to learn what other nodes have written without this member. */
   compare(effects: ClusterEffects): void {
     this.mistrust();
+    this.#compareRetries = this.#init.parameters.labelled === true ? COMPARE_RETRIES : 0;
     this.#dueRead = 'comparing';
     this.#read('comparing', effects);
   }
@@ -302,7 +306,7 @@ export class ImageWriter {
     this.readInVain();
     if (isVoid) return {};
     if (reading === 'founding') return this.#founded(image, errno, subject);
-    if (reading === 'comparing') return { untouched: this.#cleanIn(errno === 0 ? image : null, subject) };
+    if (reading === 'comparing') return this.#compared(errno === 0 ? image : null, subject);
     if (reading !== 'taking over' || member.state === null) return {};
     // A writer that transfers its role has reported to the group every mark on the image.
     const knowsAll = member.state.wasWriterTransferred || this.#knowsAll;
@@ -416,6 +420,13 @@ export class ImageWriter {
     if (result.found === null && errno === 0) this.refused = true;
     else if (result.refusal === undefined && subject?.keepsRecord !== true) this.#image = image;
     return result;
+  }
+
+  #compared(image: Uint8Array | null, subject: ImageSubject | null): ImageReadResult {
+    if (image !== null || this.#compareRetries-- === 0) return { untouched: this.#cleanIn(image, subject) };
+    this.#dueRead = 'comparing';
+    this.#retryAtMs = this.#nowMs + RETRY_MS;
+    return {};
   }
 
   /** The regions that a founder would trust, whatever the table says about `sync`. */
