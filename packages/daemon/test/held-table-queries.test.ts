@@ -45,6 +45,7 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
     memory: null,
     probe: undefined,
     facts,
+    reply: () => {},
     whenServed: (run) => run(),
     copies: {
       replyValue: (_seq, _port, value) => {

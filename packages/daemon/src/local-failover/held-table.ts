@@ -48,7 +48,10 @@ export async function withSourceFirst(
     const found = await labelled.look(leg.deviceNumber ?? '').catch(() => null);
     // A disk that was plugged again may have lost its cache. That is left to `refresh`.
     if (found?.identity === leg.identity && found.sequence === leg.sequence)
-      return [leg, ...table].slice(0, RECORD_LEGS_MAX);
+      return [leg, ...table.filter(({ deviceNumber }) => deviceNumber !== leg.deviceNumber)].slice(
+        0,
+        RECORD_LEGS_MAX,
+      );
   }
   return null;
 }

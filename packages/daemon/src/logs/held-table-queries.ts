@@ -1,17 +1,21 @@
 import { openLegs, type SurveyedLeg } from '@dmlog/block-device/internal';
 import { type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
 import { type DiskLog, type RecordedLegs, readImageRecord } from '@dmlog/log';
-import { type FrameView, RequestType } from '@dmlog/protocol';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { LabelledLegs, Legs } from '../devices/opened-store.js';
 import { deviceOf, readLegHealth } from '../failover/tables.js';
 import type { MemoryLegs } from '../local-failover/memory-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { TableFacts } from '../local-failover/table-facts.js';
+import type { LateReply } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { CopiesToStaleLegs } from '../resync/copies-to-stale-legs.js';
 import { writableLegs } from '../resync/open-legs.js';
 
+const REPEAT_MS = 1000;
+
 interface HeldTable {
+  readonly reply: LateReply;
   readonly uuid: string;
   readonly disk: DiskLog;
   readonly legs: Legs | null;
@@ -36,6 +40,7 @@ export class HeldTableQueries {
   #copies: CopiesToStaleLegs | null = null;
   /** The letters as last read. The kernel reads no leg that has failed. */
   #seen: readonly SeenLeg[] = [];
+  #isEnding = false;
 
   constructor(table: HeldTable) {
     this.#table = table;
@@ -56,18 +61,21 @@ export class HeldTableQueries {
 
   /** True: the request is answered later, and the log must not see it. */
   takes(view: FrameView, port: number): boolean {
-    const { disk, facts, copies, whenServed } = this.#table;
+    const { disk, facts, copies, reply, whenServed } = this.#table;
+    if (view.type === RequestType.PRESUSPEND) this.#isEnding = true;
     if (view.type !== RequestType.IN_SYNC || !(facts.mayReadStale || facts.isFirstStale)) return false;
     const { seq } = view;
     const region = view.region(0);
     if (region >= disk.regionCount || !(disk.hasLostState || suitsCopier(disk.parameters))) return false;
-    void this.#callsInSync(region).then((isInSync) =>
-      whenServed(() => copies.replyValue(seq, port, Number(isInSync))),
-    );
+    void this.#callsInSync(region).then((isInSync) => {
+      if (isInSync !== null) whenServed(() => copies.replyValue(seq, port, Number(isInSync)));
+      else setTimeout(() => whenServed(() => reply(seq, port, Errno.EAGAIN)), REPEAT_MS).unref();
+    });
     return true;
   }
 
-  async #callsInSync(region: number): Promise<boolean> {
+  /** Null: neither answer is safe yet. */
+  async #callsInSync(region: number): Promise<boolean | null> {
     const { facts, legs } = this.#table;
     this.#copies ??= this.#openCopies();
     const [, ...others] = await this.#copies.copy(region);
@@ -76,9 +84,19 @@ export class HeldTableQueries {
     this.#seen = await this.#readLetters().catch(() => this.#seen);
     // Without the gate, "no" sends a write to the first leg alone, unless a leg has failed (dm-raid1.c, do_writes).
     const holdsWrites = legs?.hidesFailures?.() !== true && this.#seen.some(({ health }) => health !== 'A');
-    if (!facts.hasGate && !holdsWrites) return true;
+    if (!facts.hasGate && !holdsWrites) return this.#answerUncopied(others.length === 0);
     const fallbacks = others.filter((_, at) => (this.#seen[at + 1]?.health ?? 'A') === 'A');
     return fallbacks.length > 0 && !fallbacks.includes(false);
+  }
+
+  /**
+   * "Yes" risks a stale read, and "no" an unlogged write. So I/O waits for the log and a complete leg, until a
+   * suspend waits for that I/O.
+   */
+  async #answerUncopied(lacksRecord: boolean): Promise<true | null> {
+    const { labelled, disk } = this.#table;
+    if (labelled === undefined || this.#isEnding || !disk.hasLostState) return true;
+    return lacksRecord || (await labelled.findSources().catch(() => [])).length === 0 ? null : true;
   }
 
   async #readLetters(): Promise<readonly SeenLeg[]> {
