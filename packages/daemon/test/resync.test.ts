@@ -1,7 +1,7 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import {
-  afterLostState,
   BY_KERNEL,
+  countsCopies,
   decodeResync,
   encodeResync,
   FROM_FIRST_LEG,
@@ -213,10 +213,11 @@ describe('the plan of a resync', () => {
   });
 });
 
-it('after a lost state the daemon copies only if it cannot have answered "not in sync"', () => {
-  expect(afterLostState(FROM_FIRST_LEG)).toEqual(BY_KERNEL);
+it('after a lost state a copy counts only if the daemon cannot have answered "not in sync"', () => {
+  for (const state of [FROM_FIRST_LEG, BY_KERNEL])
+    expect([countsCopies(state, false), countsCopies(state, true)]).toEqual([true, false]);
   for (const mode of [ResyncMode.REBUILD, ResyncMode.RESYNC])
-    expect(afterLostState({ mode, legs: [0, 1] })).toEqual({ mode, legs: [0, 1] });
+    expect(countsCopies({ mode, legs: [0, 1] }, true)).toBe(true);
 });
 
 describe('the copies of a held table', () => {

@@ -1,16 +1,27 @@
 import { setImmediate } from 'node:timers/promises';
 import { Effects, ReplyKind } from '@dmlog/log';
+import { type FrameView, RequestType } from '@dmlog/protocol';
 import { expect, it, vi } from 'vitest';
 import { WriteRetry } from '../src/logs/write-retry.js';
 
-function open() {
+const request = (type: number): FrameView => ({ type, seq: 1 }) as FrameView;
+
+function open(isLone = false) {
   const [write, replyCount] = [vi.fn(() => true), vi.fn()];
   const serving = { isServed: () => true, whenServed: vi.fn(), reply: vi.fn() };
-  const retry = new WriteRetry({ ...serving, regionCount: 8, hasFailed: false, write, replyCount });
+  const disk = { regionCount: 8, hasFailedFlush: true };
+  const retry = new WriteRetry({
+    ...serving,
+    disk,
+    isLone: () => isLone,
+    hasFailed: false,
+    write,
+    replyCount,
+  });
   const ask = (): ReplyKind => {
     const effects = new Effects();
     effects.value(7);
-    retry.delayCount(1, 2, effects);
+    retry.served(request(RequestType.GET_SYNC_COUNT), 2, effects);
     return effects.reply;
   };
   return { retry, ask, write, replyCount };
@@ -23,6 +34,22 @@ it('answers at once while the log is written', () => {
   expect(ask()).toBe(ReplyKind.VALUE);
   expect(write).not.toHaveBeenCalled();
 });
+
+it.each([true, false])(
+  'makes writes wait for the log, and then wants a table, only for a lone leg: %s',
+  (isLone) => {
+    const { retry } = open(isLone);
+    const after = (errno: number) => {
+      const effects = new Effects();
+      retry.written(errno);
+      effects.pair(0, 8);
+      retry.served(request(RequestType.IS_REMOTE_RECOVERING), 2, effects);
+      return { waits: effects.first === 1, needsTable: retry.needsTable };
+    };
+    expect(after(5)).toEqual({ waits: isLone, needsTable: false });
+    expect(after(0)).toEqual({ waits: false, needsTable: isLone });
+  },
+);
 
 it.each([0, 5])('lets the kernel write only after another try, which ends with errno %i', async (errno) => {
   const { retry, ask, write, replyCount } = open();

@@ -41,7 +41,9 @@ export {
 } from './log-anchor.js';
 export { dropStandIn, makeStandIn, STAND_IN_UUID, standInCommand, standInPath } from './mirror-legs.js';
 export {
+  type AfterFailedFlush,
   acknowledgesWithout,
+  afterFailedFlush,
   isClustered,
   LOG_ARGUMENT_BYTES_MAX,
   LOG_COPIES,

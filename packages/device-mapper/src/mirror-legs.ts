@@ -1,4 +1,5 @@
 import { mapperUuidOf } from './device.js';
+import { isLabelled } from './labelled.js';
 import { formatMirrorLine, parseMirrorLine } from './mirror-line.js';
 import type { Dmsetup } from './run.js';
 import { loadAndResume } from './switch-table.js';
@@ -21,14 +22,15 @@ export function legsIn(line: string): TableLeg[] {
 
 /**
  * The mirror's line with these legs instead of its own. If all legs are real, the line has `handle_errors`,
- * so the kernel holds writes that a leg fails. With a stand-in for a missing leg it must not: every write
- * would wait.
+ * so the kernel holds writes that a leg fails. With a stand-in for a missing leg, every write would wait. So a
+ * bare mirror then has no feature, and a labelled one adds `keep_log` (rule: a lone leg needs its log).
  */
 export function withLegs(line: string, legs: readonly TableLeg[], holdsWrites: boolean): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
   const args = legs.flatMap(({ device, offsetSectors }) => [device, String(offsetSectors)]);
-  const features = holdsWrites ? ['1', 'handle_errors'] : [];
+  const withStandIn = isLabelled(mirror.log) ? ['2', 'handle_errors', 'keep_log'] : [];
+  const features = holdsWrites ? ['1', 'handle_errors'] : withStandIn;
   return formatMirrorLine({ ...mirror, rest: [String(legs.length), ...args, ...features] });
 }
 

@@ -128,8 +128,16 @@ const featuresFrom = ({ rest }: MirrorLine): number => 1 + 2 * Number(rest[0]);
  * `keep_log`. Otherwise such writes wait in the kernel.
  */
 export function acknowledgesWithout(mirror: MirrorLine): boolean {
+  return afterFailedFlush(mirror) !== 'holds';
+}
+
+/** What the kernel does with writes to regions that are in sync, once a FLUSH has failed. That lasts until a reload. */
+export type AfterFailedFlush = 'holds' | 'fails' | 'writes';
+
+export function afterFailedFlush(mirror: MirrorLine): AfterFailedFlush {
   const features = mirror.rest.slice(featuresFrom(mirror));
-  return !features.includes('handle_errors') || features.includes('keep_log');
+  if (!features.includes('handle_errors')) return 'writes';
+  return features.includes('keep_log') ? 'fails' : 'holds';
 }
 
 /** The line of a mirror with this leg, 0-based, before all others: the kernel copies from the first one. */

@@ -1,3 +1,4 @@
+import { isLabelled } from './labelled.js';
 import { parseDevices, parseLines } from './lines.js';
 import {
   acknowledgesWithout,
@@ -47,7 +48,7 @@ function statusAt(lines: readonly string[], start: string): MirrorStatus | null 
  * would put old data over new.
  *
  * Clustered mirrors stay as they are: a region that is not in sync is written to the first leg alone, which
- * has to be the same on all nodes.
+ * has to be the same on all nodes. A labelled mirror acknowledges such writes only if it has no other leg.
  */
 export async function completeLegsFirst(
   run: Dmsetup,
@@ -56,7 +57,9 @@ export async function completeLegsFirst(
 ): Promise<readonly string[]> {
   const mayLack = (line: string): boolean => {
     const mirror = parseMirrorLine(line);
-    return mirror !== null && acknowledgesWithout(mirror) && !isClustered(mirror.log);
+    return (
+      mirror !== null && acknowledgesWithout(mirror) && !isClustered(mirror.log) && !isLabelled(mirror.log)
+    );
   };
   if (!lines.some(mayLack)) return lines;
   const statuses = parseLines(await run(['status', name]));

@@ -137,9 +137,9 @@ export { ImageContent } from './log-devices/image-content.js';
 export { judgeLocalImage, outdatedRefusal } from './log-devices/outdated-log.js';
 export { legName, OUTDATED_LOG, UNREADABLE_LOG, untrustedImageMessage } from './messages.js';
 export {
-  afterLostState,
   BY_KERNEL,
   copiesQueried,
+  countsCopies,
   decodeResync,
   encodeResync,
   FROM_FIRST_LEG,

@@ -74,11 +74,11 @@ export function withoutCopier(state: ResyncState, failed: readonly number[] = []
 }
 
 /**
- * The plan for a table that was in use with a lost state (rule: no copy after a "not in sync"). Where the first leg is
- * the only source, the previous daemon may have given that answer.
+ * Whether a copy puts its region in sync (rule: no copy counts after a "not in sync"). Where the first leg is the only
+ * source, a daemon whose state is lost may have given that answer.
  */
-export const afterLostState = (state: ResyncState): ResyncState =>
-  state.mode === ResyncMode.REBUILD && state.legs.length === 1 ? BY_KERNEL : state;
+export const countsCopies = ({ mode, legs }: ResyncState, hasLostState: boolean): boolean =>
+  !hasLostState || (mode !== ResyncMode.KERNEL && (mode !== ResyncMode.REBUILD || legs.length > 1));
 
 /**
  * How a table with a disk log begins.

@@ -64,15 +64,23 @@ export class LabelledRig {
   }
 
   async #exchange(name: string, table: string): Promise<void> {
-    await this.machine.run(
-      `dmsetup load ${name} --table "${table}" && dmsetup resume --noflush --nolockfs ${name}`,
-    );
+    await this.machine.run(`dmsetup load ${name} && dmsetup resume --noflush --nolockfs ${name}`, {
+      input: `${table}\n`,
+    });
   }
 
   /** It fails reads, writes and flushes. */
   kill = (name: string) => this.#exchange(name, `${this.#line(name, 'flakey')} 0 3600`);
   heal = (name: string) => this.#exchange(name, this.#line(name, 'linear'));
   delay = (name: string, ms: number) => this.#exchange(name, `${this.#line(name, 'delay')} ${ms}`);
+
+  /** The leg fails reads and writes of its label and log, or of its data. Flushes succeed. */
+  killPart(name: string, part: 'log' | 'data'): Promise<void> {
+    const [at, sectors] = [DATA_AT / 512, this.#disks[name]?.sectors ?? 0];
+    const linear = (from: number): string => `linear ${this.machine.device(name)} ${from}`;
+    const [log, data] = part === 'log' ? ['error', linear(at)] : [linear(0), 'error'];
+    return this.#exchange(name, `0 ${at} ${log}\n${at} ${sectors - at} ${data}`);
+  }
 
   /** Waits until the live log has legs in these states, in alphabetical order. */
   async becomes(...states: string[]): Promise<void> {

@@ -22,8 +22,10 @@ const FORCED = {
     'Nothing tells bare disks without an identity apart. The operator knows which was used last.',
   'lost-block': 'A block that no complete leg can read is gone. The daemon has reported it.',
   'survivor-death': 'The last leg does not die for good between its test and the record of the drop.',
+  'last-leg-fsync':
+    "The kernel acknowledges an fsync that a lone leg fails before its table's first write. After any failed fsync it can write without a mark.",
   'default-leg-read':
-    'After a failed write the kernel reads that region from its first leg without asking the log, even if that leg is dead.',
+    'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
 } as const;
 
 /** Faults of the product that md lacks, and gaps of the model. Each is to be mended, and its excuse removed. */
@@ -34,19 +36,17 @@ const OPEN = {
     "A lost writer's last write can clean a region on the image for some seconds, also with fencing.",
   'log-fails-at-start':
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
-  'start-before-fence':
-    'A founder knows no lost members. So no mirror starts before the fencing, as under Pacemaker.',
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
   'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
-  'unlogged-write':
-    'The kernel writes a lone labelled leg though its log fails. No fault comes until the daemon can have retried.',
   'all-written':
-    'A labelled mirror takes all regions for written if its state is lost while its log cannot be read.',
-  'second-fault': 'I/O may fail from the second fault on, even if a complete leg is left.',
+    'A clusterd that has lost its state, and finds no current log, takes all regions for written.',
+  'second-fault':
+    'With a log in memory only the first leg counts during a resync, so I/O may fail from the second fault on.',
 } as const;
 
 /** The product needs these no more, and harsh seeds are played without them. The other seeds keep their course. */
 const RETIRED = {
+  'start-before-fence': 'No mirror starts before a node that is cut off was fenced, as under Pacemaker.',
   'idle-kernel': 'Without failover, clusterd cannot wake an idle kernel, so the operator causes I/O.',
   'last-disk-member': 'Without failover, the last two members of a disk log lose no daemon or machine.',
 } as const;

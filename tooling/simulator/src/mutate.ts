@@ -238,12 +238,35 @@ export const LOADED_TABLES_KNOWN = change(
   '',
 );
 
-/** A daemon without its state copies the regions that the kernel asks about, even from a single source. */
-export const COPIES_AFTER_LOST_STATE = change(
+/** A daemon without its state takes a copied region for in sync, even with a single source. */
+export const COPIES_AFTER_LOST_STATE = change('legs/src/resync-state.ts', '!hasLostState ||', 'true ||');
+
+/** Such a daemon copies nothing from a single source, and answers "not in sync". */
+export const KERNEL_AFTER_LOST_STATE = change(
   'daemon/src/resync/local-resync.ts',
-  'afterLostState(state)',
-  'state',
+  'this.copier.plan(state);',
+  'this.copier.plan(disk.hasLostState && state.mode === ResyncMode.REBUILD && state.legs.length === 1 ? BY_KERNEL : state);',
 );
+
+/** The table of a lone labelled leg has no features. */
+export const LONE_WITHOUT_LOG = change(
+  'device-mapper/src/mirror-legs.ts',
+  'isLabelled(mirror.log) ?',
+  'false ?',
+);
+
+/** The kernel writes the dirty regions of a lone leg without the stand-in. */
+export const UNWRITTEN_STAND_IN = change(
+  'daemon/src/local-failover/served-legs.ts',
+  'if (isLone) effects.value(1);',
+  '',
+);
+
+/** As `given`: the same with a stand-in that fails flushes, which makes it harmless. */
+export const FAILING_STAND_IN: readonly Mutation[] = [
+  UNWRITTEN_STAND_IN,
+  change('tooling/simulator/src/dead-legs/table.ts', 'path.isStandIn ||', ''),
+];
 
 const IDLE_KERNEL = 'daemon/src/cluster/resync/idle-kernel.ts';
 

@@ -338,6 +338,12 @@ const STORY_SEEDS = [
   13_112_507,
   // The first leg is pulled after a hot write, and the daemon sees the read device go during `down`.
   7_120_081,
+  // The last leg fails writes of its log, and fsyncs. A cluster cannot read it for a moment after a crash.
+  7_530_002, 7_530_005, 8_530_013,
+  // The state is lost just after the end of a rebuild, and during one while no log can be read.
+  7_641_131, 7_641_386,
+  // Two nodes reboot and found the log, while a write of the third is stalled.
+  3_490_001,
   // A held table writes nothing that its stale leg has already.
   1_120_001,
   // Legs fail under a table without handle_errors.

@@ -11,7 +11,7 @@ import {
   surveyLine,
 } from '@dmlog/block-device/internal';
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
-import { acknowledgesWithout, logUuidOf, PERMIT } from '@dmlog/device-mapper/internal';
+import { type AfterFailedFlush, afterFailedFlush, logUuidOf, PERMIT } from '@dmlog/device-mapper/internal';
 import {
   COPY_BLOCK_BYTES,
   type EpochStore,
@@ -141,8 +141,14 @@ class LabelledMirror implements LabelledLegs {
   get hasDurableMarks(): boolean {
     // The device is being removed, so its writes have ended. Each had its FLUSH, as clusters have `handle_errors`.
     if (this.#isShared && this.#isRemoved) return true;
+    return (
+      parseMirrorLine(this.#lastLine)?.log.integratedFlush === true && this.afterFailedFlush !== 'writes'
+    );
+  }
+
+  get afterFailedFlush(): AfterFailedFlush {
     const line = parseMirrorLine(this.#lastLine);
-    return line?.log.integratedFlush === true && !acknowledgesWithout(line);
+    return line === null ? 'holds' : afterFailedFlush(line);
   }
 
   /** A cluster may have cleaned a region while this node had no daemon, but that region stays written. */

@@ -1,6 +1,7 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LegComparison, LegReturn, NamedLeg, Places, SurveyedLeg } from '@dmlog/block-device/internal';
 import type { LogCopyStatus } from '@dmlog/control/internal';
+import type { AfterFailedFlush } from '@dmlog/device-mapper/internal';
 import type { CopyTracker, EpochStore } from '@dmlog/legs/internal';
 import type { FoundLeg, ImageRecord, RecordedLeg } from '@dmlog/log';
 import type { WriteCounters } from './earlier-writes.js';
@@ -105,6 +106,8 @@ export interface LabelledLegs {
    * tables use integrated flush).
    */
   readonly hasDurableMarks?: boolean;
+  /** As of the last read. A lone leg `fails` writes, or `writes` on if an older dmlog has made its table. */
+  readonly afterFailedFlush?: AfterFailedFlush;
   /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */
   findMarkable(regionCount?: number): Promise<RegionBitmap | null>;
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */

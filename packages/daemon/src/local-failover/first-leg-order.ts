@@ -24,7 +24,7 @@ export async function planCompleteFirst(
 ): Promise<((device: LiveDevice) => Promise<boolean>) | null> {
   const { rightFirst, absent } = facts;
   if (labelled !== undefined) {
-    const table = (await labelled.survey()) ?? [];
+    const table = (await labelled.survey())?.filter(({ isStandIn }) => !isStandIn) ?? [];
     const legs =
       survivorsOfDrop(table, await labelled.readRecord().catch(() => null), labelled) ??
       (facts.isHeld ? await withSourceFirst(table, labelled) : null);

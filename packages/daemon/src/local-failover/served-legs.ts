@@ -358,6 +358,7 @@ export class ServedLegs implements WatchedMirror {
   /** The log has served a request; its answer may have to wait. */
   served(view: FrameView, port: number, effects: Effects): void {
     if (this.#isWatched) this.facts.guard(view.type, effects);
+    if (view.type === RequestType.IN_SYNC) return this.#answerForLoneLeg(effects);
     if (view.type === RequestType.GET_SYNC_COUNT) return this.syncCount.answer(view.seq, port, effects);
     if (view.type === RequestType.STATUS_INFO) return this.syncCount.wasForStatus();
     if (this.failover === null || effects.reply !== ReplyKind.ACK) return;
@@ -370,11 +371,22 @@ export class ServedLegs implements WatchedMirror {
     } else if (view.type === RequestType.RESUME) this.#resumes(view.seq, port, effects);
   }
 
+  /**
+   * Calls all regions of a lone leg in sync, so that the stand-in fails the table's first write. It fails no flush,
+   * and while it has no error the kernel acknowledges an fsync that the real leg has failed.
+   */
+  #answerForLoneLeg(effects: Effects): void {
+    if (effects.first !== 0 || effects.reply !== ReplyKind.VALUE || this.facts.hasWrongFirst) return;
+    const isLone =
+      this.labelled?.afterFailedFlush === 'fails' || (this.#isWatched && this.recorded?.inTable === 1);
+    if (isLone) effects.value(1);
+  }
+
   /** See `SyncCountInit.policy`. */
   get #countPolicy(): 'as-is' | 'short' | 'checked' {
     if (!this.#isWatched) return 'as-is';
-    // A table with a stand-in lacks `handle_errors`. After a full count the kernel would acknowledge a write or fsync
-    // that its only leg has just failed.
+    // A full count would erase the letter of the stand-in. The kernel would then acknowledge a write or fsync that
+    // its only leg has just failed.
     if (this.recorded?.inTable === 1 || this.#hasUnseenLetters) return 'short';
     // After a restart, a lone leg that has failed has taken the record with it.
     return this.labelled !== undefined && this.recorded === null ? 'short' : 'checked';

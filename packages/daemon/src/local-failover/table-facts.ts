@@ -6,6 +6,7 @@
 import { type CoreLog, type Effects, type RecordedLegs, ReplyKind } from '@dmlog/log';
 import type { ImageDoubt } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
+import { WriteGate } from './write-gate.js';
 
 const RIGHT_FIRST = 0xff;
 const HOLDS_WRITES = 0x100;
@@ -154,29 +155,5 @@ export class TableFacts {
     if (type === RequestType.IN_SYNC) effects.value(this.hasGate ? 0 : 1);
     else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
     else if (type === RequestType.FLUSH) effects.fail(Errno.EIO);
-  }
-}
-
-/** The kernel asks about a waiting write four times a second at most. So a suspend waits for up to a second. */
-const QUERIES_OF_A_SUSPEND = 3;
-
-/**
- * Keeps the writes of a table waiting while its reads go to the first leg. A failed FLUSH cannot do that: it
- * holds only writes to regions that are called in sync, and the kernel reads those from any leg.
- *
- * The gate answers that another node recovers the region. A suspend waits for such writes, so it has to open
- * then. PRESUSPEND may find no daemon. But a kernel that suspends no longer asks for resync work in each
- * round.
- */
-class WriteGate {
-  #queries = 0;
-
-  /** Changes the log's answer. False: the table is being suspended, and the gate has opened. */
-  holds(type: number, effects: Effects): boolean {
-    if (type === RequestType.GET_RESYNC_WORK) this.#queries = 0;
-    if (type !== RequestType.IS_REMOTE_RECOVERING) return true;
-    if (++this.#queries >= QUERIES_OF_A_SUSPEND) return false;
-    effects.pair(1, 0);
-    return true;
   }
 }

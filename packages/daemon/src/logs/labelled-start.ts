@@ -21,8 +21,8 @@ type Table = Served & { readonly copier: Copier | undefined };
  * first). The kernel ignores a failed RESUME. It would write the first leg alone, while other legs can still start
  * the mirror. So such a table is held: it takes no write, and its log writes nothing.
  *
- * A table with a stand-in cannot hold writes. A kernel that reconnects is treated alike: no daemon may have seen
- * the RESUME of its table.
+ * A held table with a lone leg fails its writes. So if only its record is unwritten, `WriteRetry` makes them wait
+ * instead. A reconnect is checked like a start: no daemon may have seen the RESUME of that table.
  */
 export class LabelledStart {
   readonly #table: Table;
@@ -47,16 +47,14 @@ export class LabelledStart {
     this.#logger = logger;
   }
 
-  /** Call it before a new table is judged. Never rejects. */
-  async prepare(isRead: boolean, previous: LabelledStart | null, isOnlyTable: boolean): Promise<void> {
-    const { facts, labelled } = this.#mirror;
+  /** Call it before a new table is judged. */
+  prepare(isRead: boolean, previous: LabelledStart | null, isOnlyTable: boolean): void {
+    const { facts } = this.#mirror;
     if (previous !== null) facts.former = previous.#asFormer();
     else facts.former = { ...facts.former, isOnRecord: isOnlyTable && !this.#disk.hasLostState };
     // If this table is held, the record that it leaves may not say so any more.
     if (isRead && !this.#disk.hasLostState && readImageRecord(this.#disk.image)?.hasSurvivors === true)
       facts.former = { ...facts.former, isOnRecord: true };
-    const legs = isRead ? null : await labelled?.survey().catch(() => null);
-    this.#mayHold = legs?.[0]?.holdsWrites !== false;
   }
 
   /**
@@ -74,9 +72,8 @@ export class LabelledStart {
 
   /** Wraps {@link DiskLog.imageRead}. */
   imageRead(errno: number, effects: Effects, subject: ImageSubject | null): string | null {
-    const mayHold = this.#mayHold && subject?.hasStandIn !== true;
-    const obstacle = mayHold ? this.#obstacleOf(errno, subject) : null;
-    this.#mayHold = false;
+    const { afterFailedFlush = 'holds' } = this.#mirror.labelled ?? {};
+    const obstacle = afterFailedFlush === 'writes' ? null : this.#obstacleOf(errno, subject);
     if (this.#mirror.facts.isHeld) this.#hold(effects);
     else if (obstacle !== null) this.#fail(obstacle, effects);
     else {
@@ -87,7 +84,7 @@ export class LabelledStart {
         effects,
         subject && { ...subject, unproven: [...unnamed], isLabelled: true, hasAllMarks: hasDurableMarks },
       );
-      this.#mayHold = mayHold && !isOnRecord && this.#disk.awaitsRecord;
+      this.#mayHold = afterFailedFlush === 'holds' && !isOnRecord && this.#disk.awaitsRecord;
       return refusal;
     }
     return null;
@@ -126,6 +123,10 @@ export class LabelledStart {
     return failover !== null && labelled?.hasBetterFirst(legs) === true ? 'its first leg has failed' : null;
   }
 
+  get #isLone(): boolean {
+    return this.#mirror.labelled?.afterFailedFlush === 'fails';
+  }
+
   #asFormer(): FormerTable {
     const { facts, recorded: legs } = this.#mirror;
     if (facts.hasWrongFirst) return { ...facts.former, isRetry: facts.isHeld };
@@ -137,14 +138,14 @@ export class LabelledStart {
     const next = failover === null ? `. Then: dmlogctl refresh ${uuid}` : '';
     this.#logger.error(
       { uuid, mirror: this.#table.dmName },
-      `A NEW TABLE CANNOT BEGIN: ${why}. Writes wait until a leg with all data and the witness work${next}`,
+      `A NEW TABLE CANNOT BEGIN: ${why}. Writes ${this.#isLone ? 'fail' : 'wait'} until a leg with all data and the witness work${next}`,
     );
     this.#hold(effects);
   }
 
   #hold(effects: Effects): void {
     const mirror = this.#mirror;
-    mirror.facts.recordHeld(mirror.isInSync);
+    mirror.facts.recordHeld(mirror.isInSync || this.#isLone);
     this.#table.copier?.plan(BY_KERNEL);
     this.#disk.imageRefused(Errno.EIO, effects);
     this.#disk.distrust(0, 0);

@@ -5,8 +5,8 @@ import { Reloader } from './reloader.js';
 import type { ServedLog } from './served-log.js';
 
 /**
- * Reloads the tables of local logs whose resync cannot go on otherwise: their state is gone while the kernel
- * uses them, their copier needs a suspend, or the outcome of their hot writes is unknown.
+ * Reloads the tables of local logs that cannot go on otherwise: their state is gone while the kernel uses them,
+ * their copier needs a suspend, the outcome of their hot writes is unknown, or their lone leg has failed a FLUSH.
  */
 export class LocalReloads {
   readonly #logger: Logger;

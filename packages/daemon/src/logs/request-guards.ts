@@ -47,8 +47,9 @@ export class RequestGuards {
     this.lastCopy = lastCopyOf(table);
     if (!(disk instanceof DiskLog)) return;
     if (labelled !== undefined) {
-      const { regionCount, deviceStatus } = disk.summary();
-      this.retry = new WriteRetry({ regionCount, hasFailed: deviceStatus === 'D', ...table });
+      const { deviceStatus } = disk.summary();
+      const isLone = (): boolean => labelled.afterFailedFlush === 'fails';
+      this.retry = new WriteRetry({ disk, isLone, hasFailed: deviceStatus === 'D', ...table });
     }
     if (!mirror.isManaged || copies === undefined) return;
     this.held = new HeldTableQueries({ disk, labelled, facts, ...table, copies });
@@ -65,7 +66,7 @@ export class RequestGuards {
   /** The log has served a request; its answer may have to wait. */
   served(view: FrameView, port: number, effects: Effects): void {
     if (view.type === RequestType.GET_RESYNC_WORK) this.drain?.offers(view.seq, port, effects);
-    else if (view.type === RequestType.GET_SYNC_COUNT) this.retry?.delayCount(view.seq, port, effects);
+    this.retry?.served(view, port, effects);
   }
 }
 

@@ -274,6 +274,7 @@ export class ServedLog implements Served, IoTable {
       this.log.state === 'live' &&
       (this.log.summary().needsTable === 'reconnected' ||
         this.copier?.needsTable === true ||
+        this.#guards.retry?.needsTable === true ||
         this.hot?.needsTable === true)
     );
   }
@@ -583,6 +584,7 @@ export class ServedLog implements Served, IoTable {
         this.#perform(this.#effects);
         this.#mirrorLegs.written();
         this.#guards.retry?.written(errno);
+        if (this.#guards.retry?.needsTable === true) this.#onTableNeeded(this);
         this.#imageStart?.written();
       },
     );

@@ -1,6 +1,7 @@
 import { withTimeout } from '@dmlog/base';
-import { type Effects, ReplyKind } from '@dmlog/log';
-import { Errno } from '@dmlog/protocol';
+import { type DiskLog, type Effects, ReplyKind } from '@dmlog/log';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import { WriteGate } from '../local-failover/write-gate.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply } from '../requests/served.js';
 
@@ -8,9 +9,11 @@ import type { LateReply } from '../requests/served.js';
 const RETRY_MS_MAX = 10_000;
 
 interface WriteRetryInit {
-  readonly regionCount: number;
+  readonly disk: Pick<DiskLog, 'regionCount' | 'hasFailedFlush'>;
   /** The log's device has failed before this process began. */
   readonly hasFailed: boolean;
+  /** A failed FLUSH would fail the table's writes. */
+  readonly isLone: () => boolean;
   /** Writes what a failed write has left. False: no write is under way afterwards. */
   readonly write: () => boolean;
   readonly reply: LateReply;
@@ -21,14 +24,16 @@ interface WriteRetryInit {
 }
 
 /**
- * Retries a failed write of a labelled log before each batch of the kernel's writes. The kernel writes a lone leg,
- * or a region that is out of sync, whatever a FLUSH says. If that leg works again, it must get the log first.
+ * Retries a failed write of a labelled log before each batch of the kernel's writes. The kernel writes a region that
+ * is out of sync whatever a FLUSH says. If the first leg works again, it must get the log first. Such a mirror is not
+ * in sync, so the kernel asks for the sync count before each batch (dm-raid1.c, do_mirror).
  *
- * Such a mirror is not in sync, so the kernel asks for the sync count before each batch (dm-raid1.c, do_mirror).
+ * The first writes of a lone leg's table also wait at a {@link WriteGate} until the log is written.
  */
 export class WriteRetry {
   readonly #init: WriteRetryInit;
   readonly #waiting: (() => void)[] = [];
+  readonly #gate = new WriteGate();
   #hasFailed: boolean;
 
   constructor(init: WriteRetryInit) {
@@ -41,11 +46,23 @@ export class WriteRetry {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** Call it with the answer to GET_SYNC_COUNT, which it may put off. */
-  delayCount(seq: number, port: number, effects: Effects): void {
-    const { regionCount, write, reply, replyCount, isServed, whenServed } = this.#init;
+  /** The log works again, but the kernel fails writes until the next table. */
+  get needsTable(): boolean {
+    const { disk, isLone } = this.#init;
+    return disk.hasFailedFlush && !this.#hasFailed && isLone();
+  }
+
+  /** The log has served a request. Its answer may be changed, or put off. */
+  served(view: FrameView, port: number, effects: Effects): void {
+    if (!this.#hasFailed) return;
+    if (view.type === RequestType.GET_SYNC_COUNT) this.#delayCount(view.seq, port, effects);
+    else if (effects.reply === ReplyKind.PAIR && this.#init.isLone()) this.#gate.holds(view.type, effects);
+  }
+
+  #delayCount(seq: number, port: number, effects: Effects): void {
+    const { disk, write, reply, replyCount, isServed, whenServed } = this.#init;
     const count = effects.first;
-    if (!this.#hasFailed || effects.reply !== ReplyKind.VALUE || count >= regionCount || !write()) return;
+    if (effects.reply !== ReplyKind.VALUE || count >= disk.regionCount || !write()) return;
     effects.later();
     void withTimeout(new Promise<void>((resolve) => this.#waiting.push(resolve)), RETRY_MS_MAX).then(() =>
       isServed() ? replyCount(seq, port, count) : whenServed(() => reply(seq, port, Errno.EAGAIN)),

@@ -2,6 +2,7 @@ import type { CopyFailure, LegIo, openLegs } from '@dmlog/block-device/internal'
 import {
   BY_KERNEL,
   copiesQueried,
+  countsCopies,
   decodeResync,
   encodeResync,
   failedLegsOf,
@@ -324,7 +325,7 @@ export class Copier implements ServedCopier {
   #answer(region: number, effects: Effects): boolean {
     const { log } = this.#init;
     if (region !== WORK) {
-      const isEqual = log.isInSync(region) || this.#answersEarly() || this.#onDemand.takeMissed(region);
+      const isEqual = log.isInSync(region) || this.#answersEarly() || this.#onDemand.takeAllowed(region);
       if (!isEqual && (copiesQueried(this.#state) || this.#runs.has(region))) return false;
       effects.value(isEqual || this.#state.mode === ResyncMode.HALTED ? 1 : 0);
       return true;
@@ -428,7 +429,8 @@ export class Copier implements ServedCopier {
   #ended({ from, to }: Run, failure: CopyFailure | null): void {
     const { log, wakeKernel, whenServed } = this.#init;
     if (this.#isClosed || failure?.kind === 'aborted') return this.#closeLegs();
-    if (log.state === 'live' && failure === null) {
+    if (failure === null && !countsCopies(this.#state, log.hasLostState)) this.#onDemand.allowOnce(from);
+    else if (log.state === 'live' && failure === null) {
       const isLast = log.inSyncCount + to - from === log.regionCount && this.#inUse === 'yes';
       const isWithheld = isLast && this.#queries.length === 0;
       this.#reportCopied(from, isWithheld ? to - 1 : to);

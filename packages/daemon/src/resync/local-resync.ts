@@ -1,7 +1,6 @@
 import { withTimeout } from '@dmlog/base';
 import { type LegIo, type LegPlace, openLegs } from '@dmlog/block-device/internal';
 import {
-  afterLostState,
   BY_KERNEL,
   describes,
   FROM_FIRST_LEG,
@@ -133,7 +132,7 @@ export class LocalResync {
       subject,
       this.#wasBegun || (verdict.kind !== 'other' && disk.parameters.syncMode === 'default'),
     );
-    this.copier.plan(disk.hasLostState ? afterLostState(state) : state);
+    this.copier.plan(state);
     if (this.#init.otherTables().some(({ copier }) => copier?.isFinishing)) this.copier.finishOnly();
     const recordsResync = state.mode !== ResyncMode.RESYNC;
     return {

@@ -27,8 +27,7 @@ export class OnDemandRebuild {
   readonly #init: OnDemandInit;
   /** The kernel cannot take over, or need not. So each copy tries the failed stale legs again. They may have recovered. */
   #retriesStale = false;
-  /** Regions whose last copy has reached all legs but those. */
-  readonly #missed = new Set<number>();
+  readonly #allowed = new Set<number>();
 
   constructor(init: OnDemandInit) {
     this.#init = init;
@@ -51,13 +50,18 @@ export class OnDemandRebuild {
   /** Takes a copy that has failed to write these places. True: they had failed before, and the kernel may go on. */
   excuses(region: number, places: readonly number[]): boolean {
     const isExcused = this.#retriesStale && places.every((place) => this.failed.includes(place));
-    if (isExcused) this.#missed.add(region);
+    if (isExcused) this.allowOnce(region);
     return isExcused;
   }
 
-  /** True once after {@link excuses}. The next query of the region begins another copy. */
-  takeMissed(region: number): boolean {
-    return this.#missed.delete(region);
+  /** The region's copy is good for one answer, and the region stays out of sync. */
+  allowOnce(region: number): void {
+    this.#allowed.add(region);
+  }
+
+  /** True once after {@link allowOnce}. The next query of the region begins another copy. */
+  takeAllowed(region: number): boolean {
+    return this.#allowed.delete(region);
   }
 
   /**

@@ -1,7 +1,13 @@
 /** The devices of a labelled mirror. */
 
 import { errorText, sleep, textIn } from '@dmlog/base';
-import { formatMirrorLine, isDeviceAbsent, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
+import {
+  formatMirrorLine,
+  isDeviceAbsent,
+  type MirrorLine,
+  parseMirrorLine,
+  withLegs,
+} from '@dmlog/device-mapper';
 import {
   anchorCommand,
   anchoredMirror,
@@ -86,19 +92,18 @@ export function labelledLine(
   { numbers, copiesAll }: Omit<LabelledLegs, 'lacksLeg'>,
   { anchor, standIn = null }: { readonly anchor: string; readonly standIn?: string | null },
 ): string {
-  const places = numbers.flatMap((number) => [number, String(dataOffsetSectors)]);
-  const line = formatMirrorLine({
+  const legs = numbers.map((device) => ({ device, offsetSectors: dataOffsetSectors }));
+  if (standIn !== null) legs.push({ device: standIn, offsetSectors: 0 });
+  const log = formatMirrorLine({
     start: '0',
     lengthSectors: String(lengthSectors),
     log: {
       ...{ kind: 'userspace', uuid, integratedFlush, type: isClustered ? 'clustered-disk' : 'disk' },
       args: [anchor, String(regionSectors), ...(copiesAll ? ['sync'] : []), LABELLED],
     },
-    rest:
-      standIn === null
-        ? [String(numbers.length), ...places, '1', 'handle_errors']
-        : ['2', ...places, standIn, '0'],
+    rest: [],
   });
+  const line = withLegs(log, legs, standIn === null);
   return withDirectWrites(withDirectReads(line, directReads), directWrites);
 }
 

@@ -1,6 +1,7 @@
 import {
   COPIES_AFTER_LOST_STATE,
   EARLY_TESTS,
+  FAILING_STAND_IN,
   LOADED_TABLES_KNOWN,
   type Mutation,
   UNCOPIED_HELD_READS,
@@ -11,6 +12,14 @@ const SHARED = 'all faults and shared dead legs';
 
 /** Bugs that only the runs with all faults find. */
 export const ALL_FAULT_BUGS: readonly Mutation[] = [
+  {
+    name: 'all faults: a founder copies a region that an absent node is writing',
+    seed: 10_490_014,
+    on: SHARED,
+    file: 'packages/daemon/src/cluster/fencing/gate.ts',
+    find: 'if (listNodes !== null)',
+    replace: 'if (false)',
+  },
   {
     name: 'all faults: a bare mirror without its state writes one leg unrecorded',
     seed: 9_000_006,
@@ -34,7 +43,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/logs/served-log.ts',
     find: '&& this.#awaitsReload',
     replace: '&& false',
-    given: [UNCOPIED_HELD_READS, COPIES_AFTER_LOST_STATE],
+    given: [...FAILING_STAND_IN, UNCOPIED_HELD_READS, COPIES_AFTER_LOST_STATE],
   },
   {
     name: 'all faults: a complete leg becomes stale in favour of a pulled one',

@@ -3,6 +3,7 @@ import {
   CHECK_WITHIN_FLUSH,
   change,
   EARLY_TESTS,
+  FAILING_STAND_IN,
   FEWER_FAULTS,
   FOUNDER_KNOWS_NO_LOSS,
   LOADED_TABLES_KNOWN,
@@ -104,7 +105,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: '!(await mirror.recordFirstAlone())',
     replace: 'false',
-    given: UNCHECKED_ENDS,
+    given: [...FAILING_STAND_IN, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: read a second source directly after it was recorded as stale',
@@ -114,7 +115,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: 'await init.stopDirectReads(init.uuid);',
     replace: '',
-    given: [...UNRECORDED_SURVIVORS, ONE_PAGE_TEST, ...UNCHECKED_ENDS],
+    given: [...FAILING_STAND_IN, ...UNRECORDED_SURVIVORS, ONE_PAGE_TEST, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: end a suspend while a copy is under way',

@@ -2,6 +2,7 @@ import {
   change,
   EARLY_FULL_COUNT,
   EARLY_TESTS,
+  FAILING_STAND_IN,
   type Mutation,
   NEVER_TENTATIVE,
   ONE_PAGE_TEST,
@@ -38,7 +39,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...DEGRADED,
     name: 'caches: end a bare table without a check',
     seed: 1_401_123,
-    given: [...UNRECORDED_SURVIVORS, ONE_PAGE_TEST],
+    given: [...FAILING_STAND_IN, ...UNRECORDED_SURVIVORS, ONE_PAGE_TEST],
   },
   {
     ...UNCHECKED_CORE_END,
@@ -97,7 +98,13 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 7_411_186,
     given: UNCOPIED_HELD_READS,
   },
-  { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
+  {
+    ...EARLY_FULL_COUNT,
+    ...DEGRADED,
+    name: 'caches: end a resync under an fsync',
+    seed: 1_401_053,
+    given: FAILING_STAND_IN,
+  },
   {
     name: 'the kernel forgets that all legs have failed an fsync',
     seed: 1_961_535,

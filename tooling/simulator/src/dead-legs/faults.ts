@@ -1,6 +1,8 @@
 import { excuse } from '../excuses.js';
 import type { Disk } from './disk.js';
+import { drawFounderFault } from './founder-faults.js';
 import type { Host } from './host.js';
+import { drawLoneLegFault, loneLegOf } from './lone-leg-faults.js';
 import type { LegOperator } from './operator.js';
 import { keepsAllLegs, type LegFault } from './parameters.js';
 import type { Site } from './site.js';
@@ -59,6 +61,9 @@ export class LegFaults {
     if (parameters.firstRegionCount !== undefined) return this.#drawForGrowth();
     const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.faults);
     if (atTarget) return atTarget;
+    const atFounder = parameters.meetsFounders && drawFounderFault(this.#site);
+    if (atFounder) return atFounder;
+    if (parameters.failsLoneLegs) return drawLoneLegFault(this.#site, parameters.faults);
     if (parameters.hotNodeIds.length > 0) return this.#drawForHotExtents();
     // A resync after a power cut is short, and must be met by faults all the same.
     if (parameters.meetsResyncs && ledger.isEveryLegComplete) {
@@ -115,6 +120,10 @@ export class LegFaults {
     switch (name) {
       case 'failTarget':
         return this.#cutPath(rebuildTargetOf(site) ?? disk, hosts);
+      case 'failLoneLeg':
+        return this.#cutPath(loneLegOf(site) as Disk, hosts);
+      case 'repairLoneLeg':
+        return this.repair(loneLegOf(site) as Disk);
       case 'cutPath':
         return this.#cutPath(disk, random.chance(0.5) ? hosts : [host]);
       case 'unplug':
@@ -153,6 +162,9 @@ export class LegFaults {
         if (!host.mapper.isOpen) return;
         site.ledger.faultCount++;
         return operator.reload(host);
+      case 'crashOthers':
+        for (const one of hosts) if (!one.isCutOff) this.#crash(one, 'crashes');
+        return;
       case 'crash':
         return this.#crash(host, 'crashes');
       case 'cutOff':
@@ -191,6 +203,7 @@ export class LegFaults {
     if (hosts.some(({ isCutOff, mapper }) => isCutOff || !mapper.isOpen)) return;
     this.#count(`node ${host.nodeId} is cut off`);
     host.isCutOff = true;
+    for (const one of hosts) one.hasBootedApart = false;
     network?.partition([[host.nodeId]]);
   }
 

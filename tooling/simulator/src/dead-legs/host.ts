@@ -44,6 +44,8 @@ export class Host implements System, MirrorIo {
   daemon: DaemonProcess | null = null;
   /** The other nodes do not hear this one. It runs on until it is fenced. */
   isCutOff = false;
+  /** This boot has not met the node that is cut off. */
+  hasBootedApart: boolean;
   /** What the connector loses of the next exchange. */
   losesNext: 'request' | 'reply' | null = null;
   /** The other one of two while a daemon hands over its place. */
@@ -63,6 +65,7 @@ export class Host implements System, MirrorIo {
     this.nodeId = nodeId;
     this.bootId = boot.toString(16).padStart(32, '0');
     this.files = files;
+    this.hasBootedApart = site.hosts.some((host) => host.isCutOff && host.nodeId !== nodeId);
     this.random = random;
     this.coverage = site.coverage;
     this.logDisk = site.logDisk;
@@ -248,6 +251,13 @@ export class Host implements System, MirrorIo {
     return [...routed, ...this.hotWrites.map(({ region }) => region)];
   }
 
+  /** With `two_node` a machine that boots gets no quorum before it has met the other one. */
+  get awaitsFencing(): boolean {
+    const { hosts } = this.#site;
+    if (!hosts.some(({ isCutOff }) => isCutOff)) return false;
+    return (hosts.length === 2 && this.hasBootedApart) || excuse('start-before-fence');
+  }
+
   // The file system
 
   /** `dmsetup status` would show all regions in sync. */
@@ -280,7 +290,19 @@ export class Host implements System, MirrorIo {
   ended(bio: Bio, ok: boolean): void {
     this.kernel.bioLeft(bio);
     this.mapper.reads?.left(bio);
-    this.#end(bio, ok);
+    const { table } = this.mapper;
+    if (table !== null && ok && bio.isWrite && bio.region !== FLUSH) table.hasAcknowledgedWrite = true;
+    this.#end(bio, ok && !this.#isFalseFsync(bio));
+  }
+
+  /** Only a stand-in has completed this fsync. If that is excused, the fsync promises nothing. */
+  #isFalseFsync({ region, errors }: Bio): boolean {
+    const { table } = this.mapper;
+    if (region !== FLUSH || errors !== 1 || table?.paths[1]?.isStandIn !== true) return false;
+    if (!table.hasAcknowledgedWrite && excuse('last-leg-fsync')) return true;
+    throw new SimulationFailure('I6', 'an fsync that the last leg has failed is acknowledged', {
+      node: this.nodeId,
+    });
   }
 
   #end(bio: Bio, ok: boolean): void {
@@ -294,9 +316,9 @@ export class Host implements System, MirrorIo {
       if (bio.isWrite) this.#checkRecord();
     } else if (
       (parameters.handlesErrors || !excuse('no-handle-errors')) &&
-      !(this.#isFirstLegOnly(bio) && excuse('default-leg-read')) &&
+      !(this.#readsFailedDefault(bio) && excuse('default-leg-read')) &&
       (ledger.faultCount - ledger.survivedCount <= 1 ||
-        (this.#site.harm.sound.length > 0 && !excuse('second-fault')))
+        (this.#site.harm.sound.length > 0 && !(this.#mayResyncFromFirst && excuse('second-fault'))))
     )
       throw new SimulationFailure(
         'I/O',
@@ -309,11 +331,17 @@ export class Host implements System, MirrorIo {
 
   /**
    * After a failed write the kernel reads that region from its default leg, and does not ask the log. During a
-   * resync that stays the first leg, even if it is dead.
+   * resync that leg stays the default, even if it is dead.
    */
-  #isFirstLegOnly({ region, isWrite }: Bio): boolean {
+  #readsFailedDefault({ region, isWrite }: Bio): boolean {
     const { live } = this.kernel;
-    return !isWrite && live?.defaultLeg === 0 && live.hash.lookup(region)?.state === RegionState.NOSYNC;
+    if (isWrite || live === null || live.letters[live.defaultLeg] === 'A') return false;
+    return live.hash.lookup(region)?.state === RegionState.NOSYNC;
+  }
+
+  get #mayResyncFromFirst(): boolean {
+    const { kind, logFaultRate } = this.#site.parameters;
+    return kind === 'core' || logFaultRate > 0;
   }
 
   /** An fsync that fails now would hang the mirror for ever. That is too rare to wait for. */
@@ -349,6 +377,7 @@ export class Host implements System, MirrorIo {
   readonly #moves: (() => boolean)[] = [
     () => this.mapper.step() || this.kernel.step(this.nowMs),
     () => {
+      if (this.isCutOff && this.#site.parameters.meetsFounders) return false;
       const { transfers } = this.mapper;
       const [one] = transfers.splice(this.random.below(transfers.length), 1);
       one?.run();
@@ -461,7 +490,7 @@ export class Host implements System, MirrorIo {
       lockTables: this.turns.lock,
       ...(this.#readSites === null ? {} : { readSiteOf: this.#readSites.of }),
       askFence: this.#site.askFence,
-      ...(parameters.logFaultRate > 0 ? { nodeIds: parameters.nodeIds } : {}),
+      ...(parameters.logFaultRate > 0 || parameters.listsNodes ? { nodeIds: parameters.nodeIds } : {}),
       onJoin: () => {},
       story: story === null ? null : (line) => story(`node ${nodeId}${line}`),
       fail,

@@ -1,5 +1,11 @@
 import { KERNEL_COPIES } from '../kernel-copies.js';
-import { type Mutation, NEVER_TENTATIVE, UNCHECKED_ENDS, UNCHECKED_JOINS } from '../mutate.js';
+import {
+  FAILING_STAND_IN,
+  type Mutation,
+  NEVER_TENTATIVE,
+  UNCHECKED_ENDS,
+  UNCHECKED_JOINS,
+} from '../mutate.js';
 import { LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
 
 const HOT_STATE = 'packages/daemon/src/hot-extents/hot-state.ts';
@@ -61,7 +67,7 @@ export const HOT_BUGS: readonly Mutation[] = [
       resyncRateMax !== 0 && regionCount > 3 && faults.includes('replace') && load >= 0.1,
     find: 'hot.obstacle() ?? readsObstacle ?? ',
     replace: '',
-    given: UNCHECKED_ENDS,
+    given: [...FAILING_STAND_IN, ...UNCHECKED_ENDS],
   },
   {
     name: 'hot extents: forget them at a restart',

@@ -1,11 +1,5 @@
 import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
-import {
-  acknowledgesWithout,
-  anchorName,
-  innerName,
-  innerUuid,
-  logArguments,
-} from '@dmlog/device-mapper/internal';
+import { anchorName, innerName, innerUuid, logArguments } from '@dmlog/device-mapper/internal';
 import { Errno } from '@dmlog/protocol';
 import { SimulationFailure } from '../failure.js';
 import type { Bio } from '../kernel/bio.js';
@@ -295,7 +289,8 @@ export class Mapper {
       logArguments: logArguments(mirror),
       regionCount: Number(mirror.lengthSectors) / REGION_SECTORS,
       integratedFlush: mirror.log.integratedFlush === true,
-      handlesErrors: !acknowledgesWithout(mirror),
+      handlesErrors: mirror.rest.includes('handle_errors'),
+      keepsLog: mirror.rest.includes('keep_log'),
       legs: this.#loading,
     });
     this.#loading = null;

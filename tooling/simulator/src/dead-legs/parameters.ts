@@ -1,6 +1,8 @@
 import { familyOf, isHarsh, isInBand, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
+import { FOUNDER_PARAMETERS, meetsFounders } from './founder-faults.js';
+import { failsLoneLegs, LONE_LEG_PARAMETERS } from './lone-leg-faults.js';
 import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from './target-faults.js';
 
 const LEG_FAULTS = [
@@ -16,7 +18,13 @@ const LEG_FAULTS = [
   'wait',
 ] as const;
 const NODE_FAULTS = ['crash', 'cutOff', 'leave'] as const;
-export type LegFault = 'failTarget' | (typeof LEG_FAULTS | typeof NODE_FAULTS)[number] | 'loseState';
+export type LegFault =
+  | 'failTarget'
+  | 'crashOthers'
+  | 'failLoneLeg'
+  | 'repairLoneLeg'
+  | (typeof LEG_FAULTS | typeof NODE_FAULTS)[number]
+  | 'loseState';
 
 /** What a seed decides once of a world in which legs die. */
 export interface LegParameters {
@@ -77,6 +85,12 @@ export interface LegParameters {
   readonly losesCachesDegraded?: true;
   /** See `target-faults.ts`. */
   readonly failsTargets?: true;
+  readonly failsLoneLegs?: true;
+  readonly meetsFounders?: true;
+  /** clusterd can read corosync's nodelist. So it can wherever the log device fails. */
+  readonly listsNodes: boolean;
+  /** Chance per step that a node which is cut off is fenced. */
+  readonly fenceChance?: number;
   /** The network is wild, requests are lost, and daemons stay away. See `LinkFaults`. */
   readonly hasLinkFaults?: true;
   /** The share of reads in all I/O, and with caches that of fsyncs in the rest. */
@@ -247,12 +261,7 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
   const world: Omit<LegParameters, keyof ReadParameters> = {
     kind: random.chance(0.8) || clustered ? 'disk' : 'core',
     clustered,
-    nodeIds: clustered
-      ? random.pick([
-          [1, 2],
-          [1, 2, 3],
-        ])
-      : [1],
+    nodeIds: clustered ? random.pick([meetsFounders(seed) ? [1, 2, 3] : [1, 2], [1, 2, 3]]) : [1],
     legCount: random.pick([2, 2, 3]),
     regionCount,
     ...(grows ? { firstRegionCount: 3 } : {}),
@@ -284,8 +293,11 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
     readErrorChance: !clustered && seed % 5 === 0 ? 0.3 : 0,
     meetsResyncs: seed % 2 === 1,
     eventLagMsMax: eventLagOf(seed),
+    listsNodes: isHarsh(seed),
     hasStackedLegs: !clustered && seed % 8 === 0,
     ...(failsTargets(seed) && TARGET_PARAMETERS),
+    ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),
+    ...(clustered && meetsFounders(seed) && FOUNDER_PARAMETERS),
   };
   const cold = { ...world, ...readParametersOf(seed, world) };
   const drawn = familyOf(seed).startsWith('hot extents') ? withHotExtents(cold, random, steps) : cold;

@@ -1,4 +1,5 @@
 import {
+  FAILING_STAND_IN,
   type Mutation,
   TRUSTED_EVENT,
   UNCHECKED_CORE_END,
@@ -68,7 +69,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: "read path: overlook a dead daemon's command",
     seed: 1_002_373,
-    given: [WITHOUT_WAIT, ...UNCHECKED_ENDS],
+    given: [...FAILING_STAND_IN, WITHOUT_WAIT, ...UNCHECKED_ENDS],
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.meetsResyncs && world.commandMsMax >= 200,

@@ -22,7 +22,11 @@ export interface Site {
   readonly ledger: Ledger;
   readonly harm: Harm;
   /** The machines, with their reads and writes that have not ended. */
-  readonly hosts: readonly { readonly bios: ReadonlySet<Bio> }[];
+  readonly hosts: readonly {
+    readonly bios: ReadonlySet<Bio>;
+    readonly nodeId: number;
+    readonly isCutOff: boolean;
+  }[];
   readonly nowMs: number;
   /** Null where nobody listens. */
   readonly story: ((line: string) => void) | null;

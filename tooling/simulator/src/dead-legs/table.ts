@@ -23,6 +23,7 @@ export class Table implements TableLegs, LegIo {
   readonly readsAny = false;
   /** A disk has failed while this table was live. The daemon may drop it even after its repair. */
   hasSeenFault = false;
+  hasAcknowledgedWrite = false;
   readonly #site: Site;
   readonly #nodeId: number;
   readonly #transfers: Transfer[];
@@ -92,7 +93,9 @@ export class Table implements TableLegs, LegIo {
   ): void {
     const path = this.paths[leg] as DiskPath;
     const run = (): void => {
-      const ok = reads === undefined ? path.works && (!isFlush || path.flush()) : path.canRead(reads);
+      // An `error` target has no cache, so the block layer completes its flushes.
+      const flush = (): boolean => path.isStandIn || (path.works && path.flush());
+      const ok = isFlush ? flush() : reads === undefined ? path.works : path.canRead(reads);
       if (reads === undefined) path.writesEnded++;
       this.#site.story?.(`node ${this.#nodeId}   ${path.name} ${ok ? 'does' : 'fails'} ${what}`);
       if (ok) act(path);

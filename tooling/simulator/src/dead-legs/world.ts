@@ -195,7 +195,8 @@ export class LegWorld implements FaultSite {
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
     if (this.#links !== null) await this.#links.step();
     if (this.#deadLog !== null && this.network === null) await this.#deadLog.monitor(hosts[0] as Host);
-    if (this.network !== null && random.chance(BOOT_CHANCE)) this.#faults.fence();
+    if (this.network !== null && random.chance(this.parameters.fenceChance ?? BOOT_CHANCE))
+      this.#faults.fence();
     this.nowMs += random.next() * 2;
     lastActor.owner = null;
     const stepNetwork = (): boolean => {
@@ -253,7 +254,7 @@ export class LegWorld implements FaultSite {
     }
     if (host.daemon === null) return host.startDaemon();
     if (!mapper.exists && this.#isRingForming) return;
-    if (!mapper.exists && this.hosts.some(({ isCutOff }) => isCutOff) && excuse('start-before-fence')) return;
+    if (!mapper.exists && host.awaitsFencing) return;
     if (mapper.isBusy) return;
     const isMade = mapper.exists && !mapper.lacksOuter;
     if (isMade && !kernel.suspended) {

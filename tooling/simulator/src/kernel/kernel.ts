@@ -1,21 +1,17 @@
 import { RequestType } from '@dmlog/protocol';
 import type { Random } from '../random.js';
 import type { Bio } from './bio.js';
-import { Mirror, type MirrorIo } from './mirror.js';
+import { Mirror, type MirrorIo, type MirrorTarget } from './mirror.js';
 import type { RequestProxy } from './proxy.js';
 import type { KernelShared } from './shared.js';
-import type { TableLegs } from './table-legs.js';
 import { type Body, type Request, Thread, ThreadState } from './thread.js';
 import { type KernelWide, UserLog } from './user-log.js';
 
-export interface MirrorTable {
+export interface MirrorTable extends MirrorTarget {
   readonly uuid: string;
   /** What the log is told at CTR: target length in sectors, log type, its arguments. */
   readonly logArguments: string;
-  readonly regionCount: number;
   readonly integratedFlush: boolean;
-  readonly handlesErrors: boolean;
-  readonly legs: TableLegs;
 }
 
 /** One loaded table with its threads. */
@@ -210,7 +206,7 @@ export class Kernel {
     });
     const error = yield* log.ctr();
     if (error !== 0) return error;
-    const mirror = new Mirror(log, table.regionCount, table.handlesErrors, this.#io, table.legs);
+    const mirror = new Mirror(log, table, this.#io);
     const threads = [new Thread('kmirrord', mirror.worker()), new Thread('dmlog_wq', this.#lateFlusher(log))];
     this.#threads.push(...threads);
     const before = this.#inactive;

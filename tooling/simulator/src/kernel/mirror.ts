@@ -11,6 +11,14 @@ const DELAYED_WAKE_MS = 200;
 
 const NO_BIOS: readonly Bio[] = [];
 
+export interface MirrorTarget {
+  readonly regionCount: number;
+  readonly handlesErrors: boolean;
+  /** The feature `keep_log`. */
+  readonly keepsLog?: boolean;
+  readonly legs: TableLegs;
+}
+
 /** What a mirror asks of its machine. */
 export interface MirrorIo {
   /** The filesystem hears of it. */
@@ -38,6 +46,7 @@ export class Mirror {
   readonly hash = new RegionHash();
   readonly #regionCount: number;
   readonly #handlesErrors: boolean;
+  readonly keepsLog: boolean;
   readonly #io: MirrorIo;
   inSync = false;
   logFailure = false;
@@ -63,7 +72,12 @@ export class Mirror {
   #working = false;
   readonly #hasWork = () => this.#woken || this.#io.nowMs >= this.#wakeAtMs;
 
-  constructor(log: UserLog, regionCount: number, handlesErrors: boolean, io: MirrorIo, legs: TableLegs) {
+  constructor(
+    log: UserLog,
+    { regionCount, handlesErrors, keepsLog = false, legs }: MirrorTarget,
+    io: MirrorIo,
+  ) {
+    this.keepsLog = keepsLog;
     this.legs = legs;
     this.#places = Array.from({ length: legs.count }, (_, leg) => leg);
     this.#errorTypes = this.#places.map(() => 0);
@@ -299,7 +313,7 @@ export class Mirror {
       (yield* this.#find(bio.region)).delayed.push(bio);
     }
     for (const bio of nosync) {
-      if (this.legFailure && this.#handlesErrors) this.#addFailure(bio);
+      if (this.legFailure && this.#handlesErrors && !this.keepsLog) this.#addFailure(bio);
       else {
         this.#io.coverage.saw('region found not in sync by a write');
         this.#writeDefault(bio);
@@ -361,7 +375,8 @@ export class Mirror {
     this.#errorTypes[leg] = types | type;
     if (!this.#handlesErrors || (types & type) !== 0) return;
     this.#scheduleEvent();
-    if (leg === this.defaultLeg && this.inSync && this.#validLeg >= 0) this.defaultLeg = this.#validLeg;
+    if (leg === this.defaultLeg && (this.inSync || this.keepsLog) && this.#validLeg >= 0)
+      this.defaultLeg = this.#validLeg;
   }
 
   #scheduleEvent(): void {
@@ -384,8 +399,8 @@ export class Mirror {
       if (bio.region === FLUSH) this.hash.flushFailure = true;
       else yield* this.#markNosync(bio.region);
     }
-    if (this.#validLeg < 0) this.#end(bio, false);
-    else if (this.#handlesErrors) this.#hold(bio);
+    if (this.#validLeg < 0 || (this.keepsLog && this.logFailure)) this.#end(bio, false);
+    else if (this.#handlesErrors && !this.keepsLog) this.#hold(bio);
     else {
       this.#io.hidesFailure?.(bio);
       this.#end(bio, true);

@@ -1,8 +1,11 @@
 import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   EARLY_TESTS,
+  FAILING_STAND_IN,
   FOUNDER_KNOWS_NO_LOSS,
+  KERNEL_AFTER_LOST_STATE,
   LOADED_TABLES_KNOWN,
+  LONE_WITHOUT_LOG,
   type Mutation,
   NEVER_TENTATIVE,
   TRUSTED_EVENT,
@@ -11,9 +14,11 @@ import {
   UNCOPIED_HELD_READS,
   UNREAD_LETTERS,
   UNSHARED_PULLS,
+  UNWRITTEN_STAND_IN,
   WITHOUT_WAIT,
 } from '../mutate.js';
 import {
+  ANY_WRITTEN,
   ASKS_FOR_PULLED_LEGS,
   CHECK_BEFORE_DROPS,
   CLEARS_WITHOUT_COPY,
@@ -73,6 +78,41 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
   },
   {
+    ...LONE_WITHOUT_LOG,
+    name: 'a lone leg is written though its log has failed',
+    seed: 7_530_056,
+    given: [ANY_WRITTEN, ...FAILING_STAND_IN],
+    on: 'labels',
+  },
+  {
+    ...UNWRITTEN_STAND_IN,
+    name: 'a stand-in acknowledges an fsync that the last leg has failed',
+    seed: 7_530_005,
+    on: 'labels',
+  },
+  {
+    ...KERNEL_AFTER_LOST_STATE,
+    name: 'a kernel that has seen the end of a rebuild writes its first leg alone',
+    seed: 7_641_131,
+    on: 'labels',
+  },
+  {
+    name: 'a held table answers before it can read its log',
+    seed: 7_641_386,
+    on: 'labels',
+    file: WITHOUT_STALE_COPY.file,
+    find: '|| this.#isEnding',
+    replace: '|| true',
+  },
+  {
+    name: 'one failed read of the log makes all regions written',
+    seed: 8_530_013,
+    on: 'shared labels',
+    file: 'packages/cluster/src/image/image-writer.ts',
+    find: 'COMPARE_RETRIES = 8',
+    replace: 'COMPARE_RETRIES = 0',
+  },
+  {
     name: 'a new writer trusts a leg that has left',
     seed: 8_660_052,
     on: 'shared labels',
@@ -101,7 +141,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...WITHOUT_PROOF,
     name: 'a stale leg founds the log beside a waiting node',
     seed: 8_720_386,
-    given: [...KERNEL_COPIES, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
+    given: [ANY_WRITTEN, ...KERNEL_COPIES, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
     on: 'shared labels',
   },
   {
@@ -267,8 +307,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_700_168,
     on: 'labels',
     file: 'packages/daemon/src/logs/labelled-start.ts',
-    find: 'this.#mayHold = legs?.[0]?.holdsWrites !== false;',
-    replace: '',
+    find: "const { afterFailedFlush = 'holds' } = this.#mirror.labelled ?? {};",
+    replace: "const afterFailedFlush = 'writes';",
   },
   {
     name: 'a restart in RESUME forgets the survivors',
@@ -326,7 +366,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a lone leg without its record gets a full count',
     seed: 7_804_164,
-    given: [ASKS_FOR_PULLED_LEGS, CHECK_BEFORE_DROPS, WITHOUT_RETRY, STARTS_WITH_ANY_LEG],
+    given: [LONE_WITHOUT_LOG, ASKS_FOR_PULLED_LEGS, CHECK_BEFORE_DROPS, WITHOUT_RETRY, STARTS_WITH_ANY_LEG],
     on: 'labels',
     file: 'packages/daemon/src/local-failover/served-legs.ts',
     find: 'this.labelled !== undefined && this.recorded === null',
@@ -410,8 +450,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_610_210,
     on: 'labels',
     file: 'packages/daemon/src/logs/labelled-start.ts',
-    find: 'mayHold && !isOnRecord',
-    replace: 'mayHold',
+    find: '&& !isOnRecord',
+    replace: '',
     given: UNCHECKED_ENDS,
   },
   {

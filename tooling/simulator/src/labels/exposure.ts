@@ -1,4 +1,3 @@
-import type { Table } from '../dead-legs/table.js';
 import { excuse } from '../excuses.js';
 import type { OperatorSite } from './operator.js';
 
@@ -6,15 +5,14 @@ import type { OperatorSite } from './operator.js';
 const COVERED_MS_MAX = 13_000;
 
 /**
- * A known limit: the kernel writes a lone leg, or a region that is out of sync, though the log has failed. That
- * takes a failure of the last leg, or of a leg and the witness. The checks of the disks then wait until the
- * daemon can have written the log, and no fault comes meanwhile.
+ * Checks the disks, but for a limit of the kernel. Once a lone leg has failed an fsync, a write that fails for its
+ * log leaves its region out of sync (dm_rh_dec), and the next write there needs no mark. The checks then wait until
+ * the daemon can have written the log, and no fault comes meanwhile.
  */
 export class Exposure {
   /** The disks do not tell of a write now. */
   isUncovered = false;
-  /** When that was last seen under a table. */
-  readonly #failedAtMs = new WeakMap<Table, number>();
+  #excusedUntilMs = 0;
   readonly #site: OperatorSite;
 
   constructor(site: OperatorSite) {
@@ -22,38 +20,31 @@ export class Exposure {
   }
 
   check(): void {
-    const { hosts, harm, ledger, otherDisks, nowMs } = this.#site;
-    let isExcused = false;
-    for (const { mapper, kernel, daemon, machine } of hosts) {
-      const { table } = mapper;
-      if (table === null) continue;
-      // Such a kernel writes even if the log fails. Only the lost state had those marks.
-      ledger.isAllWritten ||=
-        ledger.isStateLost && !table.line.endsWith('handle_errors') && excuse('all-written');
-      if (harm.sound.length === 0 && table.paths[0]?.works === false) {
-        this.#failedAtMs.set(table, nowMs);
-        // A log that can read neither its copies nor its state calls all regions dirty.
-        ledger.isAllWritten ||=
-          (kernel.suspended || (daemon?.running == null && ledger.isStateLost)) && excuse('all-written');
-      }
-      const lacksWitness = machine.witnessFile.fails || otherDisks.some(({ worksForAll }) => !worksForAll);
-      const lacksCopy = lacksWitness || (hosts.length > 1 && harm.sound.length === 0);
-      const isFailing = hosts.some((host) => host.mapper.table?.paths.some(({ works }) => !works));
-      // Nothing shows a reconnecting clusterd that the leg which it cannot read has no later marks.
-      const isUnproven = hosts.length > 1 && isFailing && (lacksWitness || otherDisks.length === 0);
-      ledger.isAllWritten ||=
-        isUnproven && ledger.isStateLost && kernel.wide.reconnecting > 0 && excuse('all-written');
-      if (lacksCopy && kernel.live?.inSync === false && isFailing) this.#failedAtMs.set(table, nowMs);
-      if (lacksWitness && (this.isUncovered || this.#failedAtMs.has(table)))
-        this.#failedAtMs.set(table, nowMs);
-      isExcused ||= nowMs < (this.#failedAtMs.get(table) ?? Number.NEGATIVE_INFINITY) + COVERED_MS_MAX;
+    const { hosts, ledger, nowMs } = this.#site;
+    for (const { kernel } of hosts) {
+      const { live } = kernel;
+      if (live?.keepsLog === true && live.logFailure && live.hash.flushFailure && !this.isUncovered)
+        this.#excusedUntilMs = nowMs + COVERED_MS_MAX;
     }
+    ledger.isAllWritten ||= this.#reconnectsWithoutLog && excuse('all-written');
     try {
       ledger.checkDisks();
       this.isUncovered = false;
     } catch (error) {
-      if (!isExcused || !excuse('unlogged-write')) throw error;
+      if (nowMs >= this.#excusedUntilMs || !excuse('last-leg-fsync')) throw error;
       this.isUncovered = true;
     }
+  }
+
+  /** A clusterd can read no complete leg, or nothing shows it that a failing leg has no later marks. */
+  get #reconnectsWithoutLog(): boolean {
+    const { hosts, harm, ledger, otherDisks } = this.#site;
+    if (hosts.length === 1 || !ledger.isStateLost) return false;
+    const hasWitness = otherDisks.some(({ worksForAll }) => worksForAll);
+    return (
+      (!hasWitness || harm.sound.length === 0) &&
+      hosts.some(({ kernel }) => kernel.wide.reconnecting > 0) &&
+      hosts.some(({ mapper }) => mapper.table?.paths.some(({ works }) => !works))
+    );
   }
 }

@@ -1,4 +1,6 @@
 import { GROWTH_FAULTS_MAX } from '../dead-legs/faults.js';
+import { drawFounderFault } from '../dead-legs/founder-faults.js';
+import { drawLoneLegFault, loneLegOf } from '../dead-legs/lone-leg-faults.js';
 import { drawTargetFault, rebuildTargetOf } from '../dead-legs/target-faults.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
@@ -38,6 +40,9 @@ export class LabelFaults {
     if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
     const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.labelFaults);
     if (atTarget) return atTarget;
+    const atFounder = parameters.meetsFounders && drawFounderFault(this.#site);
+    if (atFounder) return atFounder;
+    if (parameters.failsLoneLegs) return drawLoneLegFault(this.#site, parameters.labelFaults);
     const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
     if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
       return random.pick(['cutPath', 'cutPath', 'repair']);
@@ -101,6 +106,10 @@ export class LabelFaults {
     switch (name) {
       case 'failTarget':
         return this.#fail((rebuildTargetOf(this.#site) as LabelledDisk | null) ?? disk, hosts);
+      case 'failLoneLeg':
+        return this.#fail(loneLegOf(this.#site) as LabelledDisk, hosts);
+      case 'repairLoneLeg':
+        return this.repair(loneLegOf(this.#site) as LabelledDisk);
       case 'cutPath':
       case 'unplug':
         return this.#fail(disk, name === 'unplug' ? null : random.chance(0.5) ? hosts : [host]);
@@ -120,6 +129,9 @@ export class LabelFaults {
       case 'powerCut':
       case 'move':
         return this.powerCut(name === 'move', true);
+      case 'crashOthers':
+        for (const one of hosts) if (!one.isCutOff) this.#crash(one, 'crashes');
+        return;
       case 'crash':
         return this.#crash(host, 'crashes');
       case 'cutOff':
@@ -160,6 +172,7 @@ export class LabelFaults {
     if (hosts.some(({ isCutOff, mapper }) => isCutOff || !mapper.isOpen)) return;
     this.#count(`node ${host.nodeId} is cut off`);
     host.isCutOff = true;
+    for (const one of hosts) one.hasBootedApart = false;
     network?.partition([[host.nodeId]]);
   }
 

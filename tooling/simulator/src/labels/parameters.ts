@@ -1,4 +1,6 @@
 import type { Layout } from '@dmlog/legs/internal';
+import { FOUNDER_PARAMETERS, meetsFounders } from '../dead-legs/founder-faults.js';
+import { failsLoneLegs, LONE_LEG_PARAMETERS } from '../dead-legs/lone-leg-faults.js';
 import {
   ALL_FAULTS,
   allFaultsOf,
@@ -9,7 +11,7 @@ import {
   meetsGrowth,
 } from '../dead-legs/parameters.js';
 import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from '../dead-legs/target-faults.js';
-import { familyOf, meetsAllFaults } from '../families.js';
+import { familyOf, isHarsh, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
@@ -28,7 +30,15 @@ const FAULTS = [
   'reload',
   'down',
 ] as const;
-export type LabelFault = (typeof FAULTS)[number] | 'move' | 'crash' | 'cutOff' | 'failTarget';
+export type LabelFault =
+  | (typeof FAULTS)[number]
+  | 'move'
+  | 'crash'
+  | 'cutOff'
+  | 'failTarget'
+  | 'crashOthers'
+  | 'failLoneLeg'
+  | 'repairLoneLeg';
 
 /** What a seed decides once of a world with a labelled mirror. */
 export interface LabelParameters extends LegParameters {
@@ -88,10 +98,10 @@ export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5
 export function labelParametersOf(seed: number, steps: number | null): LabelParameters {
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared labels');
-  const nodeIds = clustered ? [1, 2, 3].slice(0, random.pick([2, 2, 3])) : [1];
+  const nodeIds = clustered ? [1, 2, 3].slice(0, meetsFounders(seed) ? 3 : random.pick([2, 2, 3])) : [1];
   const regionCount = meetsGrowth(seed)
     ? 16
-    : failsTargets(seed)
+    : failsTargets(seed) || failsLoneLegs(seed)
       ? TARGET_REGION_COUNT
       : random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
@@ -129,6 +139,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
     waitsForHeat,
     eventLagMsMax: eventLagOf(seed),
+    listsNodes: isHarsh(seed),
     losesStateAlone: !losesStates(seed) && !meetsDrops(seed),
     shares: random.pick([
       { reads: 0.4, fsyncs: 0.3 },
@@ -152,6 +163,8 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
     commandMsMax: random.pick([20, 200, 600]),
     ...(failsTargets(seed) && TARGET_PARAMETERS),
+    ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),
+    ...(clustered && meetsFounders(seed) && FOUNDER_PARAMETERS),
   };
   if (meetsAllFaults(seed)) {
     const labelFaults = [...world.labelFaults, ...ALL_FAULTS, ...(clustered ? (['cutOff'] as const) : [])];

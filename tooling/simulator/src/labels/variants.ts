@@ -10,8 +10,8 @@ export const CHECK_BEFORE_DROPS = change(
 
 export const WITHOUT_RETRY = change(
   'daemon/src/logs/write-retry.ts',
-  'if (!this.#hasFailed ||',
-  'if (true ||',
+  'if (!this.#hasFailed) return;',
+  'return;',
 );
 
 export const UNCHECKED_TABLES = [
@@ -26,6 +26,13 @@ export const UNCHECKED_TABLES = [
     'if (false) await requireVerifiedTable',
   ),
 ];
+
+/** The simulator lets all regions count as written, so that only worse faults end a run. */
+export const ANY_WRITTEN = change(
+  'tooling/simulator/src/labels/ledger.ts',
+  '  isAllWritten = false;',
+  'isAllWritten = true;',
+);
 
 export const LATE_EPOCH = [
   change('legs/src/labels/log-copies.ts', 'have left.\n    this.#recordEpoch(label);', 'have left.'),

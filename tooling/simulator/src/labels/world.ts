@@ -330,8 +330,7 @@ export class LabelWorld implements FaultSite {
     }
     if (host.daemon === null) return host.startDaemon();
     if (host.daemon.running === null || host.command !== null || mapper.isBusy || host.isGoing) return;
-    if (!mapper.exists && (this.#isRingForming || (this.#hasUnfencedNode && excuse('start-before-fence'))))
-      return;
+    if (!mapper.exists && (this.#isRingForming || host.awaitsFencing)) return;
     if (kernel.live === null || mapper.lacksOuter) {
       if (this.random.chance(START_CHANCE)) await this.operator.up(host);
     } else if (!kernel.suspended) {
