@@ -8,14 +8,15 @@ import {
   type openLegs,
   type SurveyedLeg,
 } from '@dmlog/block-device/internal';
-import type { LogParameters, RecordedLegs } from '@dmlog/log';
+import type { RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import { BUFFER_BYTES_MAX } from './copy-limits.js';
+import { type MirrorGeometry, rangeOfRegions } from './region-range.js';
 
 const DONE_MAX = 1024;
 
 interface CopiesToStaleLegsInit {
-  readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
+  readonly parameters: MirrorGeometry;
   readonly legs: {
     survey(): Promise<readonly SurveyedLeg[] | null>;
     readRecord(): Promise<RecordedLegs | null>;
@@ -76,14 +77,11 @@ export class CopiesToStaleLegs {
       if (isSource) sources.push(opened);
       else stale.set(legs.unwritten === undefined ? this.#withoutEqualWrites(opened) : opened, at);
     }
-    const regionBytes = parameters.regionSizeSectors * SECTOR_BYTES;
-    const from = region * regionBytes;
-    const length = Math.min(regionBytes, parameters.targetSectors * SECTOR_BYTES - from);
     this.#buffer ??= this.#newBuffer();
     const job = { sources, buffer: this.#buffer, isAborted: () => false, onRewritten: () => {} };
     // One at a time, because a leg that fails would end the copy for the others.
     for (const [leg, at] of sources.length > 0 ? stale : [])
-      current[at] = (await copyRange({ ...job, legs: [leg] }, { from, length })) === null;
+      current[at] = (await copyRange({ ...job, legs: [leg] }, rangeOfRegions(parameters, region))) === null;
     await Promise.allSettled([...sources, ...stale.keys()].map((leg) => leg.close()));
     if (this.#done.size >= DONE_MAX) this.#done.clear();
     if (current.length > 0 && !current.includes(false)) this.#done.set(region, current);

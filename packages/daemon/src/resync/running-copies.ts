@@ -1,8 +1,8 @@
 import { SECTOR_BYTES } from '@dmlog/base';
 import { BLOCK_BYTES, type CopyFailure, type CopyJob, copyRange } from '@dmlog/block-device/internal';
-import type { LogParameters } from '@dmlog/log';
 import { BUFFER_BYTES_MAX, type CopyLimits, Pace } from './copy-limits.js';
 import type { LostBlocks } from './lost-blocks.js';
+import { type MirrorGeometry, rangeOfRegions } from './region-range.js';
 
 /** Background copies of one mirror that are under way: some read while others write. */
 export const BACKGROUND_RUNS = 3;
@@ -17,7 +17,7 @@ export interface Run {
 }
 
 export interface RunningCopiesInit extends Pick<CopyJob, 'isAborted' | 'onRewritten'> {
-  readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
+  readonly parameters: MirrorGeometry;
   readonly uuid: string;
   readonly limits: CopyLimits;
   /** Absent: a block that no source can read fails its copy. */
@@ -91,9 +91,8 @@ export class RunningCopies {
   /** `isUrgent`: the kernel waits for it. False: the daemon has too many copies under way. */
   begin(run: Run, legs: OpenLegs, isUrgent: boolean): boolean {
     const { uuid, parameters, limits, lostBlocks, isAborted, onRewritten, onEnded, onReady } = this.#init;
-    const from = run.from * this.#regionBytes;
+    const { from, length } = rangeOfRegions(parameters, run.from, run.to);
     const mirrorBytes = parameters.targetSectors * SECTOR_BYTES;
-    const length = Math.min(run.to * this.#regionBytes, mirrorBytes) - from;
     const buffer = limits.slots.take(Math.ceil(length / BLOCK_BYTES) * BLOCK_BYTES, isUrgent, onReady);
     if (buffer === null) return false;
     const beganMs = performance.now();

@@ -4,6 +4,7 @@ import { copyRange, type LegPlace, type openLegs } from '@dmlog/block-device/int
 import type { CoreLog } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { LateAnswers } from '../requests/served.js';
+import { rangeOfRegions } from './region-range.js';
 
 /** All I/O of the mirror waits for the copies, and then for the check. Otherwise the legs stay stale. */
 const COPIES_MS_MAX = 3000;
@@ -90,17 +91,14 @@ export class SourceCatchUp {
 
   async #copy(): Promise<boolean> {
     const { log, sources, openLegs, isServed } = this.#init;
-    const regionBytes = log.parameters.regionSizeSectors * SECTOR_BYTES;
-    const mirrorBytes = log.parameters.targetSectors * SECTOR_BYTES;
     const endMs = performance.now() + COPIES_MS_MAX;
     const isAborted = (): boolean => !isServed() || log.state !== 'live' || performance.now() > endMs;
-    const buffer = alignedBuffer(regionBytes);
+    const buffer = alignedBuffer(log.parameters.regionSizeSectors * SECTOR_BYTES);
     const legs = await openLegs(sources);
     const job = { legs, sources: legs.slice(0, 1), buffer, isAborted, onRewritten: () => {} };
     try {
       for (const region of [...this.#regions].sort((a, b) => a - b)) {
-        const from = region * regionBytes;
-        const failure = await copyRange(job, { from, length: Math.min(regionBytes, mirrorBytes - from) });
+        const failure = await copyRange(job, rangeOfRegions(log.parameters, region));
         if (failure !== null) return false;
       }
       return true;
