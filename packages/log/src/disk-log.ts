@@ -527,6 +527,13 @@ export class DiskLog extends CoreLog {
     for (let region = from; region < to; region++) if (this.clean.clear(region)) this.onDirtied(region);
   }
 
+  /** The kernel may have marks that this log lacks. See {@link marksUnknown}. */
+  doubtMarks(): void {
+    this.#core.doubts.marksUnknown = true;
+    this.commit();
+    this.distrust(0, this.regionCount);
+  }
+
   /** For a reconnected log whose daemon checks the legs when the table ends. Marks stay until then. */
   ignoreClears(): void {
     this.#core.doubts.lettersUnknown = true;

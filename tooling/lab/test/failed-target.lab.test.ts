@@ -1,8 +1,8 @@
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { disk, type Machine } from '../src/index.js';
+import { disk } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
-import { DATA_AT, LabelledRig } from './labelled-rig.js';
+import { DATA_AT, LabelledRig, withoutReloads } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -40,16 +40,6 @@ async function beginRebuild(kind: Kind) {
       leg.read(dataAt + position, BLOCK.length).equals(BLOCK) ? name : [],
     );
   return { rig, machine: rig.machine, legsWithBlockAt };
-}
-
-/** Keeps the daemon from reloading a table while `work` runs. */
-async function withoutReloads(machine: Machine, work: () => Promise<void>): Promise<void> {
-  const lock = await machine.start(
-    "flock /dev/mapper/control sh -c 'mkfifo /run/go; echo locked; read x </run/go'",
-  );
-  await lock.waitFor('locked', SLOW.timeout);
-  await work();
-  await machine.run('echo >/run/go');
 }
 
 describe.for(KINDS)('a %s mirror loses the target of a rebuild, and writes its first leg alone', (kind) => {

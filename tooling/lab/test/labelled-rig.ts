@@ -134,6 +134,16 @@ export class LabelledRig {
 export const areEqual = (a: Disk, b: Disk, bytes: number): boolean =>
   a.read(DATA_AT, bytes).equals(b.read(DATA_AT, bytes));
 
+/** Keeps the daemon from reloading a table while `work` runs. */
+export async function withoutReloads(machine: Machine, work: () => Promise<void>): Promise<void> {
+  const lock = await machine.start(
+    "flock /dev/mapper/control sh -c 'mkfifo /run/go; echo locked; read x </run/go'",
+  );
+  await lock.waitFor('locked', SLOW.timeout);
+  await work();
+  await machine.run('echo >/run/go');
+}
+
 /** Loads tables into the mirror `m` by hand, even under the lock that dmlog takes. Each must fail. */
 export async function refusesTablesByHand(machine: Machine): Promise<void> {
   const look = async () =>

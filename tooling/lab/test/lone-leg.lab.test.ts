@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFailed } from 'vitest';
 import { disk } from '../src/index.js';
-import { areEqual, DATA_AT, FINE_GRAINED, LabelledRig } from './labelled-rig.js';
+import { areEqual, DATA_AT, FINE_GRAINED, LabelledRig, withoutReloads } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -81,6 +81,26 @@ describe('the last leg of a labelled mirror', () => {
     await rig.becomes('complete', 'missing');
     expect(await write(rig, 6)).toBe(true);
     expect(await writtenRegions(rig)).toBeLessThan(LEG_REGIONS / 2);
+    await machine.powerCut();
+  });
+
+  it('gives the other leg a write whose mark was lost with the runtime state', async () => {
+    const { a, b, rig, machine } = await boot();
+    await dropSecondLeg(rig);
+    await rig.kill('a');
+    await machine.run('! sync /dev/mapper/m');
+    // After the failed fsync this leaves the region out of sync in the kernel, which then needs no mark.
+    expect(await write(rig, 6)).toBe(false);
+    await rig.daemon.stop('SIGKILL');
+    await machine.run('rm -r /run/dmlog/state');
+    await rig.heal('a');
+    await withoutReloads(machine, async () => {
+      await rig.restartDaemon();
+      expect(await write(rig, 6)).toBe(true);
+    });
+    await rig.heal('b');
+    await rig.becomes('complete', 'complete');
+    expect(areEqual(a, b, 10 * MIB)).toBe(true);
     await machine.powerCut();
   });
 

@@ -39,9 +39,9 @@ const OPEN = {
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
   'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
   'all-written':
-    'A clusterd that has lost its state, and finds no current log, takes all regions for written.',
+    'A daemon without its state takes all regions for written if it finds no current log, or its lone leg has failed.',
   'second-fault':
-    'With a log in memory only the first leg counts during a resync, so I/O may fail from the second fault on.',
+    'I/O may fail from the second fault on: with a log in memory, or for reads under a table with two dead legs.',
 } as const;
 
 /** The product needs these no more, and harsh seeds are played without them. The other seeds keep their course. */

@@ -342,6 +342,8 @@ const STORY_SEEDS = [
   7_530_002, 7_530_005, 8_530_013,
   // The state is lost just after the end of a rebuild, and during one while no log can be read.
   7_641_131, 7_641_386,
+  // The state is lost while the last leg fails an fsync, and its log cannot be read.
+  11_515_018,
   // Two nodes reboot and found the log, while a write of the third is stalled.
   3_490_001,
   // A held table writes nothing that its stale leg has already.

@@ -107,6 +107,8 @@ export class LabelledStart {
   }
 
   #obstacleOf(errno: number, subject: ImageSubject | null): string | null {
+    // A held log writes nothing, and the kernel may be writing this leg without marks. So all regions become dirty.
+    if (errno !== 0 && this.#isLone && this.#disk.hasLostState) return null;
     if (errno !== 0) return 'its log cannot be read';
     // This happens during the removal of the device. The record would go on describing the previous table.
     if (subject === null) return 'its legs cannot be probed';

@@ -2,35 +2,32 @@ import { POLL_MS, waitUntil, withTimeout } from '@dmlog/base';
 import type { DiskLog, Effects } from '@dmlog/log';
 import { distrustReason, type ImageSubject } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
-import type { LabelledLegs } from '../devices/opened-store.js';
+import type { EndCheck } from '../leg-health/end-check.js';
 import type { LegFailover } from '../local-failover/leg-failover.js';
-import type { LateReply, Served } from '../requests/served.js';
+import type { Served } from '../requests/served.js';
 import { hasLivePermit, ReconnectGate } from './reconnect-gate.js';
+import { checkForUnloggedWrites, type TableWithoutState } from './unlogged-writes.js';
 
 /** The kernel repeats a request after 15 s. */
 const WAIT_MS_MAX = 10_000;
 
-interface ReconnectedTableInit {
-  readonly uuid: string;
-  readonly disk: DiskLog;
-  readonly labelled: LabelledLegs | undefined;
+interface ReconnectedTableInit extends TableWithoutState {
   readonly failover: Pick<LegFailover, 'askStatus'> | null;
   readonly otherTables: () => readonly Served[];
-  readonly reply: LateReply;
-  /** Runs `run` now, or after a hand-over that fails. */
-  readonly whenServed: (run: () => void) => void;
 }
 
 /** Takes the requests that a local disk log cannot answer by itself after its runtime state was lost. */
 export class ReconnectedTable {
   readonly #init: ReconnectedTableInit;
   readonly #gate: ReconnectGate;
+  readonly #unlogged: EndCheck<boolean>;
   #statusRequests = 0;
 
   constructor(init: ReconnectedTableInit) {
     const { disk, labelled, otherTables } = init;
     const isAlone = (): boolean => otherTables().every(({ log }) => log.state !== 'resuming');
     this.#init = init;
+    this.#unlogged = checkForUnloggedWrites(init);
     this.#gate = new ReconnectGate({
       ...init,
       log: disk,
@@ -57,6 +54,10 @@ export class ReconnectedTable {
     const { disk, reply, whenServed } = this.#init;
     const { type, seq } = view;
     if (type === RequestType.STATUS_INFO) this.#statusRequests++;
+    if (type === RequestType.POSTSUSPEND && this.#unlogged.defers(seq, port)) {
+      effects.later();
+      return true;
+    }
     if (type !== RequestType.POSTSUSPEND || disk.state !== 'resuming')
       return this.#gate.takes(view, port, effects);
     // The table has to end with a check of its legs.

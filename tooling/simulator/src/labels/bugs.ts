@@ -105,6 +105,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '|| true',
   },
   {
+    name: 'a lone leg without state and log is held, and its writes are never logged',
+    seed: 11_515_018,
+    on: 'all faults and labels',
+    file: 'packages/daemon/src/logs/labelled-start.ts',
+    find: 'errno !== 0 && this.#isLone',
+    replace: 'false',
+  },
+  {
     name: 'one failed read of the log makes all regions written',
     seed: 8_530_013,
     on: 'shared labels',

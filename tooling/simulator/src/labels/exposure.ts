@@ -26,7 +26,7 @@ export class Exposure {
       if (live?.keepsLog === true && live.logFailure && live.hash.flushFailure && !this.isUncovered)
         this.#excusedUntilMs = nowMs + COVERED_MS_MAX;
     }
-    ledger.isAllWritten ||= this.#reconnectsWithoutLog && excuse('all-written');
+    ledger.isAllWritten ||= (this.#reconnectsWithoutLog || this.#doubtsLoneLeg) && excuse('all-written');
     try {
       ledger.checkDisks();
       this.isUncovered = false;
@@ -34,6 +34,16 @@ export class Exposure {
       if (nowMs >= this.#excusedUntilMs || !excuse('last-leg-fsync')) throw error;
       this.isUncovered = true;
     }
+  }
+
+  /** The daemon has lost its state, and cannot rule such writes out: the leg has failed, or its letter is gone. */
+  get #doubtsLoneLeg(): boolean {
+    return this.#site.hosts.some(
+      ({ hasLostState, kernel: { live }, mapper }) =>
+        hasLostState &&
+        live?.keepsLog === true &&
+        (live.letters[0] === 'D' || mapper.table?.paths[0]?.works === false || !mapper.exists),
+    );
   }
 
   /** A clusterd can read no complete leg, or nothing shows it that a failing leg has no later marks. */

@@ -1,0 +1,44 @@
+import type { DiskLog } from '@dmlog/log';
+import type { LabelledLegs } from '../devices/opened-store.js';
+import { deviceOf, readLegHealth } from '../failover/tables.js';
+import { EndCheck } from '../leg-health/end-check.js';
+import type { SurvivorProbe } from '../local-failover/survivor-check.js';
+import type { LateAnswers } from '../requests/served.js';
+
+const CHECK_MS_MAX = 5000;
+
+export interface TableWithoutState extends Pick<LateAnswers, 'reply' | 'whenServed'> {
+  readonly uuid: string;
+  readonly disk: DiskLog;
+  readonly labelled: LabelledLegs | undefined;
+  /** Absent: the legs' letters cannot be read. */
+  readonly probe: SurvivorProbe | undefined;
+}
+
+/**
+ * Makes all regions dirty when the table of a lone labelled leg ends, if that leg may have failed an fsync. The kernel
+ * then writes regions whose marks the log could not store, and those marks were lost with the runtime state.
+ */
+export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boolean> {
+  const { disk, labelled, reply, whenServed } = table;
+  const isDue = (): boolean =>
+    disk.state === 'live' && !disk.marksUnknown && labelled?.afterFailedFlush === 'fails';
+  const check: EndCheck<boolean> = new EndCheck({
+    isDue,
+    check: () => hasTakenAllWrites(table).catch(() => false),
+    record: () => {
+      if (isDue() && check.result?.found !== true) disk.doubtMarks();
+      return null;
+    },
+    msMax: CHECK_MS_MAX,
+    reply,
+    whenServed,
+  });
+  return check;
+}
+
+async function hasTakenAllWrites({ uuid, probe }: TableWithoutState): Promise<boolean> {
+  const device = probe && (await deviceOf(probe.ask, uuid));
+  const [leg] = probe && device ? await readLegHealth(probe.ask, device, uuid) : [];
+  return leg?.health === 'A' || leg?.health === 'R';
+}
