@@ -92,7 +92,7 @@ export function planResync(
   isTrusted: boolean,
 ): ResyncState {
   if (record?.tracksLegs !== true) return FROM_FIRST_LEG;
-  const { devices = [] } = subject;
+  const { devices = [], unproven = [] } = subject;
   const sources = devices.flatMap((leg, at) => (isRecordedComplete(leg, record, subject) ? at : []));
   if (sources[0] !== 0) return FROM_FIRST_LEG;
   if (isTrusted)
@@ -105,7 +105,11 @@ export function planResync(
   const hasNewLeg = devices.some((leg) =>
     leg.identity === null ? entryOf(leg, record, subject) === undefined : !record.legs.includes(leg.identity),
   );
-  return isGrown || hasNewLeg ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
+  if (isGrown || hasNewLeg) return { mode: ResyncMode.REBUILD, legs: sources };
+  // A new leg whose label cannot be read is taken for the leg that it replaces.
+  const isUnproven = (at: number): boolean => at > 0 && unproven.includes(devices[at]?.deviceNumber ?? '');
+  if (!devices.some((_, at) => isUnproven(at))) return FROM_FIRST_LEG;
+  return { mode: ResyncMode.REBUILD, legs: sources.filter((at) => !isUnproven(at)) };
 }
 
 /**

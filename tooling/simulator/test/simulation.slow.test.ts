@@ -344,6 +344,8 @@ const STORY_SEEDS = [
   7_641_131, 7_641_386,
   // The state is lost while the last leg fails an fsync, and its log cannot be read.
   11_515_018,
+  // The new disk of `leg replace` fails before its label is read, and the first of three legs has bad sectors.
+  11_516_089,
   // Two nodes reboot and found the log, while a write of the third is stalled.
   3_490_001,
   // A held table writes nothing that its stale leg has already.

@@ -129,7 +129,7 @@ export class LocalResync {
     const record = isRead ? this.#trustedRecord(disk, subject) : null;
     const state = planResync(
       record,
-      subject,
+      { ...subject, unproven: [...(this.#init.mirror.labelled?.unnamed ?? [])] },
       this.#wasBegun || (verdict.kind !== 'other' && disk.parameters.syncMode === 'default'),
     );
     this.copier.plan(state);
