@@ -40,8 +40,7 @@ const OPEN = {
   'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
   'all-written':
     'A daemon without its state takes all regions for written if it finds no current log, or its lone leg has failed.',
-  'second-fault':
-    'I/O may fail from the second fault on: with a log in memory, or for reads under a table with two dead legs.',
+  'second-fault': 'I/O may fail from the second fault on, even if a complete leg is left.',
 } as const;
 
 /** The product needs these no more, and harsh seeds are played without them. The other seeds keep their course. */

@@ -248,6 +248,13 @@ export const KERNEL_AFTER_LOST_STATE = change(
   'this.copier.plan(disk.hasLostState && state.mode === ResyncMode.REBUILD && state.legs.length === 1 ? BY_KERNEL : state);',
 );
 
+/** A founder takes no absent node for lost. */
+export const WITHOUT_ABSENT_NODES = change(
+  'daemon/src/cluster/fencing/gate.ts',
+  'if (listNodes !== null)',
+  'if (false)',
+);
+
 /** The table of a lone labelled leg has no features. */
 export const LONE_WITHOUT_LOG = change(
   'device-mapper/src/mirror-legs.ts',

@@ -344,8 +344,6 @@ const STORY_SEEDS = [
   7_641_131, 7_641_386,
   // The state is lost while the last leg fails an fsync, and its log cannot be read.
   11_515_018,
-  // The new disk of `leg replace` fails before its label is read, and the first of three legs has bad sectors.
-  11_516_089,
   // Two nodes reboot and found the log, while a write of the third is stalled.
   3_490_001,
   // A held table writes nothing that its stale leg has already.
@@ -353,8 +351,12 @@ const STORY_SEEDS = [
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];
-/** The first leg dies just after the drop of a rebuild's target. */
-const UNEXCUSED_STORY = { seed: 1_121_038, without: ['failed-target', 'second-fault'] } as const;
+const UNEXCUSED_STORIES = [
+  // The first leg dies just after the drop of a rebuild's target.
+  { seed: 1_121_038, without: ['failed-target', 'second-fault'] },
+  // The new disk of `leg replace` fails before its label is read, and the first of three legs has bad sectors.
+  { seed: 11_516_089, without: ['second-fault'] },
+] as const;
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;
@@ -382,7 +384,10 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     ...LABEL_SEEDS,
     ...STORY_SEEDS,
   ]);
-  const orders = [...[...seeds].map(orderOf), { ...orderOf(UNEXCUSED_STORY.seed), ...UNEXCUSED_STORY }];
+  const orders = [
+    ...[...seeds].map(orderOf),
+    ...UNEXCUSED_STORIES.map((story) => ({ ...orderOf(story.seed), ...story })),
+  ];
   await runAll(path, orders.values(), {
     threads: Math.min(2, availableParallelism()),
     onReport: (report) => {

@@ -5,6 +5,7 @@ import {
   LOADED_TABLES_KNOWN,
   type Mutation,
   UNCOPIED_HELD_READS,
+  WITHOUT_ABSENT_NODES,
 } from '../mutate.js';
 
 const LOCAL = 'all faults and dead legs';
@@ -13,12 +14,10 @@ const SHARED = 'all faults and shared dead legs';
 /** Bugs that only the runs with all faults find. */
 export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
+    ...WITHOUT_ABSENT_NODES,
     name: 'all faults: a founder copies a region that an absent node is writing',
     seed: 10_490_014,
     on: SHARED,
-    file: 'packages/daemon/src/cluster/fencing/gate.ts',
-    find: 'if (listNodes !== null)',
-    replace: 'if (false)',
   },
   {
     name: 'all faults: a bare mirror without its state writes one leg unrecorded',

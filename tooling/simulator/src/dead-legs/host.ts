@@ -318,7 +318,7 @@ export class Host implements System, MirrorIo {
       (parameters.handlesErrors || !excuse('no-handle-errors')) &&
       !(this.#readsFailedDefault(bio) && excuse('default-leg-read')) &&
       (ledger.faultCount - ledger.survivedCount <= 1 ||
-        (this.#site.harm.sound.length > 0 && !(this.#mayFailAtSecondFault(bio) && excuse('second-fault'))))
+        (this.#site.harm.sound.length > 0 && !excuse('second-fault')))
     )
       throw new SimulationFailure(
         'I/O',
@@ -337,13 +337,6 @@ export class Host implements System, MirrorIo {
     const { live } = this.kernel;
     if (isWrite || live === null || live.letters[live.defaultLeg] === 'A') return false;
     return live.hash.lookup(region)?.state === RegionState.NOSYNC;
-  }
-
-  /** With a log in memory only the first leg counts in a resync. A held table lets no read reach a failed stale leg. */
-  #mayFailAtSecondFault({ isWrite }: Bio): boolean {
-    const dead = this.mapper.table?.paths.filter(({ works, isStandIn }) => !works && !isStandIn) ?? [];
-    const { kind, logFaultRate } = this.#site.parameters;
-    return kind === 'core' || logFaultRate > 0 || (!isWrite && dead.length > 1);
   }
 
   /** An fsync that fails now would hang the mirror for ever. That is too rare to wait for. */

@@ -7,6 +7,7 @@ import {
   NEVER_TENTATIVE,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
+  WITHOUT_ABSENT_NODES,
   WITHOUT_WAIT,
 } from '../mutate.js';
 
@@ -49,12 +50,13 @@ export const LOG_BUGS: readonly Mutation[] = [
     on,
     find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',
     replace: '',
-    given: [NEVER_TENTATIVE, ...SPARED_STARTS],
+    given: [WITHOUT_ABSENT_NODES, NEVER_TENTATIVE, ...SPARED_STARTS],
   },
   {
     name: 'let a lone node write one leg before the other is fenced',
     seed: 4_660_080,
     given: [
+      WITHOUT_ABSENT_NODES,
       EARLY_TESTS,
       NEVER_TENTATIVE,
       FEWER_FAULTS,
@@ -116,6 +118,7 @@ export const LOG_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
     find: 'this.directive?.isUnread === true',
     replace: 'false',
+    given: WITHOUT_ABSENT_NODES,
   },
   {
     name: 'dead log: a new log begins while no leg works',

@@ -59,6 +59,13 @@ const WITHOUT_STALE_COPY: Mutation = {
   replace: '[];',
 };
 
+const ANSWERS_WITHOUT_LOG: Mutation = {
+  name: 'a held table answers before it can read its log',
+  file: WITHOUT_STALE_COPY.file,
+  find: '|| this.#isEnding',
+  replace: '|| true',
+};
+
 /** A founder leaves the check of the witness to `dmlogctl up`. */
 const WITHOUT_PROOF: Mutation = {
   name: 'without the proof of a founder',
@@ -96,14 +103,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_641_131,
     on: 'labels',
   },
-  {
-    name: 'a held table answers before it can read its log',
-    seed: 7_641_386,
-    on: 'labels',
-    file: WITHOUT_STALE_COPY.file,
-    find: '|| this.#isEnding',
-    replace: '|| true',
-  },
+  { ...ANSWERS_WITHOUT_LOG, seed: 7_641_386, on: 'labels' },
   {
     name: 'a lone leg without state and log is held, and its writes are never logged',
     seed: 11_515_018,
@@ -412,7 +412,12 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'return fallbacks.length > 0 &&',
     replace: 'return !facts.hasGate || fallbacks.length > 0 &&',
   },
-  { ...WITHOUT_STALE_COPY, seed: 7_606_499, on: 'labels', given: WITHOUT_RESUMED_DROP },
+  {
+    ...WITHOUT_STALE_COPY,
+    seed: 7_606_499,
+    on: 'labels',
+    given: [ANSWERS_WITHOUT_LOG, WITHOUT_RESUMED_DROP],
+  },
   {
     ...FOUNDS_AT_ONCE,
     name: 'a log is founded beside a kernel that reconnects',
@@ -460,7 +465,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/logs/labelled-start.ts',
     find: '&& !isOnRecord',
     replace: '',
-    given: UNCHECKED_ENDS,
+    given: [ANSWERS_WITHOUT_LOG, ...UNCHECKED_ENDS],
   },
   {
     name: 'a node keeps quiet about a path that fails during a change of legs',
