@@ -166,10 +166,12 @@ describe('a mirror on three machines, some of which die', () => {
     const torn = mirror.regionOf(victim.write(victim.count).block);
     disks.leg1.write(canary.at, canary.bytes);
     expect(mirror.dirtyOnImage()).toContain(torn);
-    const marked = (await rig.marks(1, mirror, 3)) ?? 0;
-    expect(marked).toBeGreaterThan(0);
+    const markedBefore = (await rig.marks(1, mirror, 3)) ?? 0;
+    expect(markedBefore).toBeGreaterThan(0);
     const killed = performance.now();
     await cluster.node(3).kill();
+    // The victim's count arrives late, so its last mark may have followed. Marks stay until the ring changes.
+    const marked = Math.max(markedBefore, (await rig.marks(1, mirror, 3)) ?? 0);
     await Promise.all([moreFiles(3), survivor.more(3)]);
     await rig.joined([1, 2], mirror);
     const count = async (what: 'needReload' | 'staleCount') => {
