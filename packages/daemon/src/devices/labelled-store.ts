@@ -71,6 +71,8 @@ class LabelledMirror implements LabelledLegs {
   readonly unnamed = new Set<string>();
   leftLegs: readonly string[] = [];
   hasLostState = false;
+  /** Kept beside the line, because answers to IN_SYNC read it. */
+  afterFailedFlush: AfterFailedFlush = 'holds';
   #onFailed: LabelledLegs['onFailed'] = () => {};
   onWriteDue: () => void = () => {};
   readonly copies: LogCopies;
@@ -144,11 +146,6 @@ class LabelledMirror implements LabelledLegs {
     return (
       parseMirrorLine(this.#lastLine)?.log.integratedFlush === true && this.afterFailedFlush !== 'writes'
     );
-  }
-
-  get afterFailedFlush(): AfterFailedFlush {
-    const line = parseMirrorLine(this.#lastLine);
-    return line === null ? 'holds' : afterFailedFlush(line);
   }
 
   /** A cluster may have cleaned a region while this node had no daemon, but that region stays written. */
@@ -291,6 +288,8 @@ class LabelledMirror implements LabelledLegs {
   async #findLine(): Promise<string | null> {
     const line = await this.#init.findLine();
     this.#lastLine = line ?? this.#lastLine;
+    const mirror = parseMirrorLine(this.#lastLine);
+    this.afterFailedFlush = mirror === null ? 'holds' : afterFailedFlush(mirror);
     this.#isRemoved = line === null;
     return line;
   }

@@ -63,6 +63,12 @@ export async function readLegHealth(
   return legs.map(({ device }, i) => ({ deviceNumber: device, health: letters[i]?.health ?? 'A' }));
 }
 
+/** As {@link readLegHealth}, for the mirror with this log. Empty: there is no such mirror. */
+export async function findLegHealth(run: Dmsetup, uuid: string): Promise<SeenLeg[]> {
+  const device = await deviceOf(run, uuid);
+  return device === null ? [] : readLegHealth(run, device, uuid);
+}
+
 /**
  * Gives the mirror a table with these legs. False if another process is changing the device.
  *

@@ -3,7 +3,7 @@ import { type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
 import { type DiskLog, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { LabelledLegs, Legs } from '../devices/opened-store.js';
-import { deviceOf, readLegHealth } from '../failover/tables.js';
+import { findLegHealth } from '../failover/tables.js';
 import type { MemoryLegs } from '../local-failover/memory-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { TableFacts } from '../local-failover/table-facts.js';
@@ -101,8 +101,7 @@ export class HeldTableQueries {
 
   async #readLetters(): Promise<readonly SeenLeg[]> {
     const { uuid, probe } = this.#table;
-    const device = probe && (await deviceOf(probe.ask, uuid));
-    return probe && device ? readLegHealth(probe.ask, device, uuid) : [];
+    return probe ? findLegHealth(probe.ask, uuid) : [];
   }
 
   #surveyBare(): Promise<readonly SurveyedLeg[] | null> {

@@ -1,6 +1,6 @@
 import type { DiskLog } from '@dmlog/log';
 import type { LabelledLegs } from '../devices/opened-store.js';
-import { deviceOf, readLegHealth } from '../failover/tables.js';
+import { findLegHealth } from '../failover/tables.js';
 import { EndCheck } from '../leg-health/end-check.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { LateAnswers } from '../requests/served.js';
@@ -38,7 +38,6 @@ export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boole
 }
 
 async function hasTakenAllWrites({ uuid, probe }: TableWithoutState): Promise<boolean> {
-  const device = probe && (await deviceOf(probe.ask, uuid));
-  const [leg] = probe && device ? await readLegHealth(probe.ask, device, uuid) : [];
+  const [leg] = probe ? await findLegHealth(probe.ask, uuid) : [];
   return leg?.health === 'A' || leg?.health === 'R';
 }
