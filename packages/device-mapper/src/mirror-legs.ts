@@ -63,6 +63,11 @@ export async function makeStandIn(run: Dmsetup, mirror: string, sectors: number)
       await loadAndResume(run, { name, readOnly: false }, [`0 ${sectors} error`]);
     } else if (!/^0 \d+ error/.test(lines ?? '')) throw error;
   }
+  return standInNumber(run, mirror);
+}
+
+/** Rejects if the mirror has no stand-in. */
+export async function standInNumber(run: Dmsetup, mirror: string): Promise<string> {
   return (
     await run(['info', '-c', '--noheadings', '--separator', ':', '-o', 'major,minor', standInOf(mirror)])
   ).trim();

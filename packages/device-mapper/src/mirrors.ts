@@ -1,5 +1,7 @@
+import { mirrorNameOf } from './direct-reads.js';
 import { isLabelled } from './labelled.js';
 import { parseDevices, parseLines } from './lines.js';
+import { standInNumber } from './mirror-legs.js';
 import {
   acknowledgesWithout,
   isClustered,
@@ -63,12 +65,17 @@ export async function completeLegsFirst(
   };
   if (!lines.some(mayLack)) return lines;
   const statuses = parseLines(await run(['status', name]));
+  const hasFailedFirst = statuses.some((line) =>
+    parseMirrorStatus(line)?.legs.slice(0, 1).some(hasLostWrites),
+  );
+  // A stand-in completes flushes, so it can look healthier than the leg that has failed one.
+  const standIn = hasFailedFirst ? await standInNumber(run, mirrorNameOf(name)).catch(() => null) : null;
   return lines.map((line) => {
     if (!mayLack(line)) return line;
     const legs = statusAt(statuses, line.split(' ', 1)[0] as string)?.legs ?? [];
     // The first leg is the source of every copy. Another leg may have failed one.
-    const complete = legs.flatMap(({ health }, at) =>
-      at === 0 || health === 'A' || health === 'R' ? at : [],
+    const complete = legs.flatMap(({ health, device }, at) =>
+      at === 0 || (device !== standIn && (health === 'A' || health === 'R')) ? at : [],
     );
     return withHealthyFirst(line, legs, complete);
   });

@@ -186,6 +186,13 @@ describe('a mirror that goes on without a leg that failed writes', () => {
     expect(dm.device('m').lines).toEqual([line(type).replace('2 8:0 0 8:16 0', legs)]);
   });
 
+  it('is never copied from its stand-in', async () => {
+    const lines = [line('core')];
+    const run = async (args: readonly string[]): Promise<string> =>
+      args.at(-1) === 'm-missing' ? '8:16\n' : status.join();
+    expect(await completeLegsFirst(run, 'm-dmlog-writes', lines)).toEqual(lines);
+  });
+
   it.each([
     ['DRA', '8:32'],
     ['DRD', '8:16'],
