@@ -77,3 +77,34 @@ it.each([
 ])('a held table may read any leg %s', async (_, failing, isSuspending, events) => {
   expect(await story(failing, isSuspending)).toEqual(events);
 });
+
+it('a held table without its log lets reads pass only during a suspend', async () => {
+  let answered = (_: string): void => {};
+  const facts = new TableFacts(null);
+  facts.recordHeld(false);
+  openGate(facts);
+  const queries = new HeldTableQueries({
+    ...{ uuid: 'm', legs: null, memory: null, probe: undefined, facts },
+    disk: {
+      regionCount: 1,
+      hasLostState: true,
+      parameters: { regionSizeSectors: 8, targetSectors: 8 },
+    } as DiskLog,
+    labelled: {
+      survey: async () => LEGS,
+      readRecord: () => Promise.reject(new Error('EIO')),
+      findSources: async () => [],
+    } as unknown as LabelledLegs,
+    reply: () => answered('waits'),
+    whenServed: (run) => run(),
+    copies: { replyValue: () => answered('passes') },
+  });
+  const readAfter = (type: number): Promise<string> =>
+    new Promise((resolve) => {
+      answered = resolve;
+      queries.takes({ type } as FrameView, 0);
+      queries.takes(QUERY, 0);
+    });
+  expect(await readAfter(RequestType.PRESUSPEND)).toBe('passes');
+  expect(await readAfter(RequestType.POSTSUSPEND)).toBe('waits');
+});

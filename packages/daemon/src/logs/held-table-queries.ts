@@ -63,6 +63,7 @@ export class HeldTableQueries {
   takes(view: FrameView, port: number): boolean {
     const { disk, facts, copies, reply, whenServed } = this.#table;
     if (view.type === RequestType.PRESUSPEND) this.#isEnding = true;
+    else if (view.type === RequestType.POSTSUSPEND) this.#isEnding = false;
     if (view.type !== RequestType.IN_SYNC || !(facts.mayReadStale || facts.isFirstStale)) return false;
     const { seq } = view;
     const region = view.region(0);
@@ -85,6 +86,8 @@ export class HeldTableQueries {
     // Without the gate, "no" sends a write to the first leg alone, unless a leg has failed (dm-raid1.c, do_writes).
     const holdsWrites = legs?.hidesFailures?.() !== true && this.#seen.some(({ health }) => health !== 'A');
     if (!facts.hasGate && !holdsWrites) return this.#answerUncopied(others.length === 0);
+    // The kernel asks twice for a write. After the lost daemon's "yes", a "no" sends it to all legs without a mark.
+    if (others.length === 0 && (await this.#answerUncopied(false)) === null) return null;
     const fallbacks = others.filter((_, at) => (this.#seen[at + 1]?.health ?? 'A') === 'A');
     return fallbacks.length > 0 && !fallbacks.includes(false);
   }
