@@ -1,4 +1,5 @@
 import type { ClusteredLog } from '@dmlog/cluster';
+import { Errno } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { isSyncEventDue, judgeEvents, legFailure, takeLegFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
@@ -29,6 +30,8 @@ export class LegEvents {
   readonly #endCheck: EndCheck<void>;
   /** This process has seen the table's first RESUME, and so each count that its kernel has received. */
   #hasBegun = false;
+  /** Requests for the sync count that wait for the table's first count of events. Null: it is not being read. */
+  #early: (() => void)[] | null = null;
   #holdsCount = false;
   #isClosed = false;
 
@@ -98,7 +101,11 @@ export class LegEvents {
     // That table was suspended while no daemon ran, so its last events were never judged.
     const missed =
       previous?.state === 'live' ? { events: previous.daemonValues, toldAll: previous.toldAll } : null;
-    legs?.mirror?.((error, mirror) => {
+    if (legs?.mirror === undefined) return;
+    this.#early ??= [];
+    legs.mirror((error, mirror) => {
+      for (const repeat of this.#early ?? []) host.io.whenServing(repeat);
+      this.#early = null;
       if (error !== null || mirror === null || this.#isClosed) return;
       // A later check may have overtaken this one.
       if (!isKnown(log)) log.setDaemonValues(judgeEvents(log.daemonValues, mirror, toldAll).counts);
@@ -136,7 +143,10 @@ export class LegEvents {
     if (!this.#hasEvents) return false;
     const { hasFullCount } = this.#init.log;
     this.#count.observe(hasFullCount);
-    return hasFullCount && this.#count.takes(seq, port);
+    if (hasFullCount) return this.#count.takes(seq, port);
+    // The table's first I/O follows this answer. A leg that fails it would count as an event of the last table.
+    this.#early?.push(() => this.#init.replies.reply(seq, port, Errno.EAGAIN));
+    return this.#early !== null;
   }
 
   /** See `EndCheck.defers`. */
