@@ -331,20 +331,22 @@ export class LegFollower {
   async #loadRecordedLegs(
     table: SeenTable,
     legs: MirrorLegs,
-    reports: readonly Report[],
+    before: readonly Report[],
     { off, obstacle }: Directive,
   ): Promise<void> {
     const { host, table: own } = this.#init;
+    // First, because other nodes may be about to reload with such a disk, which is plugged again. Pulled legs are
+    // recorded only once, because a table that stays outlives the leg's return.
+    const pulled = pulledOf(table);
+    if (!this.#hasPulled) this.reporter.recordFailed(pulled, pulled);
+    this.#hasPulled ||= pulled.length > 0;
     if (table.device.state !== 'busy' || host.replica.mirror !== 'suspended') {
       // This node has missed the halt, so its last writes may have missed a leg.
       if (fitOf(table, legs) === 'other') host.losesWrites();
       await this.#suspend(table);
     }
-    // The suspend may have been another daemon's. Pulled legs are recorded only once, because a table that
-    // stays outlives the leg's return.
-    const pulled = pulledOf(table);
-    if (!this.#hasPulled) this.reporter.recordFailed(pulled, pulled);
-    this.#hasPulled ||= pulled.length > 0;
+    // A failure may have been reported during the suspend.
+    const reports = [...before, ...(this.#init.peerReports?.() ?? []).flatMap((report) => report ?? [])];
     // Such disks have lost their cache, so no table may name them before their drop.
     const toDrop = dueToDrop(legs, [...reports, this.report]).filter(({ id }) => pulled.includes(id));
     const unreachable = [...new Set([...(await this.reporter.probe(legs.used)), ...toDrop])];
