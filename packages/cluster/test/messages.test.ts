@@ -55,6 +55,7 @@ const hello: Hello = {
   timedOut: true,
   wasOut: true,
   canCompare: true,
+  takesWritten: true,
 };
 
 describe('messages', () => {

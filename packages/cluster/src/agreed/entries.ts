@@ -219,9 +219,14 @@ export function runEntries(type: EntryType, bitmap: RegionBitmap, head: readonly
   return entries;
 }
 
-/** The set bits of `bitmap` as (first region, length) pairs, as many as fit into one entry. */
-export function firstRuns(bitmap: RegionBitmap): Uint32Array {
-  return runEntries(EntryType.FOUND_DIRTY, bitmap)[0]?.words ?? NO_WORDS;
+/** The set bits of `bitmap` as (first region, length) pairs, the longest that fit into one entry. */
+export function longestRuns(bitmap: RegionBitmap): Uint32Array {
+  let runs: [from: number, length: number][] = [];
+  for (const { words } of runEntries(EntryType.FOUND_DIRTY, bitmap)) {
+    for (let i = 0; i < words.length; i += 2) runs.push([words[i] as number, words[i + 1] as number]);
+    runs = runs.sort((a, b) => b[1] - a[1]).slice(0, WORDS_PER_ENTRY_MAX / 2);
+  }
+  return Uint32Array.from(runs.sort((a, b) => a[0] - b[0]).flat());
 }
 
 /** Calls `each` for every region of the runs. */

@@ -9,6 +9,7 @@
  * | pending clears | clean regions that the image may call dirty: u32 length, then a bitmap like these; 0: there are none |
  * | per node      | u32 id, 16 bytes boot id, u8 presence, u8 (1 returning, 2 stranger), u8 needs a reload, u8 0, u32 pid, u32 leases, the leases, u32 length, its marks |
  * | per waiting   | u32 node id, u32 nonce, 16 bytes boot id: joiners that still wait for a state                       |
+ * | written       | optional: u32 length, then a bitmap of the regions that were ever dirty |
  */
 
 import { RegionBitmap } from '@dmlog/bitmap';
@@ -36,10 +37,12 @@ export interface Snapshot {
   readonly waiting: readonly Waiting[];
   /** Null: none. */
   readonly pendingClears: RegionBitmap | null;
+  /** Only for a joiner whose hello has `takesWritten`. */
+  readonly written?: RegionBitmap | undefined;
 }
 
 export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
-  const { state, agreedRing, waiting, pendingClears } = snapshot;
+  const { state, agreedRing, waiting, pendingClears, written } = snapshot;
   const writer = new Writer();
   const head = writer.room(HEAD_BYTES);
   setU32(head, 0, MAGIC);
@@ -76,6 +79,7 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
     writer.u32(nonce);
     writer.words(bootIdWords(bootId));
   }
+  if (written !== undefined) writer.blob(written.serialize());
   return writer.bytes();
 }
 
@@ -112,8 +116,10 @@ export function decodeSnapshot(bytes: Uint8Array, regionCount: number): Snapshot
   for (let left = getU32(head, 48); left > 0; left--) {
     waiting.push({ nodeId: reader.u32(), nonce: reader.u32(), bootId: bootIdText(reader.words(4)) });
   }
+  const written = reader.atEnd ? undefined : reader.bitmap(regionCount);
   if (!reader.atEnd) throw new Error('the snapshot is longer than it says');
-  return { state, agreedRing: { nodeId: getU32(head, 24), seq: getU64(head, 28) }, waiting, pendingClears };
+  const agreedRing = { nodeId: getU32(head, 24), seq: getU64(head, 28) };
+  return { state, agreedRing, waiting, pendingClears, written };
 }
 
 /** A node's presence and flags as one word, for snapshots and for the runtime state. */

@@ -14,6 +14,7 @@ import type { Member } from '../membership/member.js';
 import type { ImageBuffer } from './image-buffer.js';
 import { ImageOutage, MirrorRecord } from './mirror-record.js';
 import { type KeptClears, UnwrittenClears } from './unwritten-clears.js';
+import { WrittenRegions } from './written-regions.js';
 
 export interface ImageWriterInit {
   readonly parameters: LogParameters;
@@ -78,6 +79,7 @@ export class ImageWriter {
   deviceStatus: 'A' | 'D' = 'A';
   /** The writer is about to transfer its role: no write is begun. */
   paused = false;
+  readonly everDirty = new WrittenRegions();
   readonly outage = new ImageOutage();
   /** The position up to which marks were reported as durable without being written. */
   #waived = 0;
@@ -187,6 +189,7 @@ export class ImageWriter {
   cleaned(region: number): void {
     this.buffer?.cleaned(region);
     this.#clears.cleaned(region);
+    this.everDirty.cleaned(region);
   }
 
   /** Regions that are clean by now, and that the image may call dirty. Null: none. */
@@ -255,6 +258,11 @@ export class ImageWriter {
   /** The image that is being read founds the log. */
   get isFounding(): boolean {
     return this.#reading === 'founding';
+  }
+
+  /** The writer is reading the image of the current state. */
+  get isTakingOver(): boolean {
+    return this.#reading === 'taking over' && !this.#readIsVoid;
   }
 
   /** After each change: begins what this member, as the writer or not, has to do now. */

@@ -1,6 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { applyEntries } from '../agreed/apply.js';
-import { encodeEntries, firstRuns, forRuns, packEntries } from '../agreed/entries.js';
+import { encodeEntries, forRuns, longestRuns, packEntries } from '../agreed/entries.js';
 import { Presence } from '../agreed/node-state.js';
 import { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember } from '../group/contract.js';
@@ -53,7 +53,7 @@ export class Agreement {
   }
 
   compared(untouched: RegionBitmap): void {
-    if (this.#isComparing && this.#core.phase === 'introducing') this.#sendHello(firstRuns(untouched));
+    if (this.#isComparing && this.#core.phase === 'introducing') this.#sendHello(longestRuns(untouched));
   }
 
   #sendHello(untouched?: Uint32Array): void {
@@ -66,7 +66,7 @@ export class Agreement {
       core.previous.former !== null,
     );
     const canCompare = core.listener.compare !== undefined;
-    core.emit(MessageKind.HELLO, encodeHello({ ...hello, canCompare, untouched }));
+    core.emit(MessageKind.HELLO, encodeHello({ ...hello, canCompare, takesWritten: true, untouched }));
   }
 
   /** Participants besides `nodeId`. */

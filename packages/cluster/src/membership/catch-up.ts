@@ -32,6 +32,7 @@ export class CatchUp {
         agreedRing: core.agreedRing,
         waiting: [...core.transfers.waiting.values()],
         pendingClears: core.listener.pendingClears(),
+        written: this.#writtenFor(message.payload) ?? undefined,
       };
       if (core.transfers.take(message.payload, snapshot)) core.counters.snapshotsSent++;
       return;
@@ -62,6 +63,7 @@ export class CatchUp {
     core.counters.snapshotsTaken++;
     const merge = this.#unsentMergeEntries(arrived.state);
     core.state = arrived.state;
+    core.listener.written?.replace(arrived.written ?? null);
     this.#watchClears(arrived);
     // Members that waited when this snapshot was taken may have been sent one before.
     for (const waiting of core.transfers.waiting.values())
@@ -73,6 +75,14 @@ export class CatchUp {
     const ready = entry(EntryType.READY, bootIdWords(core.init.bootId));
     const packs = packEntries([...merge, ready, ...core.listener.presence(arrived.state)]);
     for (const pack of packs) core.emit(MessageKind.ENTRIES, encodeEntries(pack));
+  }
+
+  #writtenFor(payload: Uint8Array): RegionBitmap | null {
+    const { hellos, listener, state } = this.#core;
+    const target = decodeTarget(payload)?.target;
+    const joiner = hellos.received.get(target?.nodeId ?? 0);
+    if (state === null || joiner?.hello.takesWritten !== true || joiner.nonce !== target?.nonce) return null;
+    return listener.written?.all(state.clean) ?? null;
   }
 
   /**

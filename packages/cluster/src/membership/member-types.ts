@@ -41,6 +41,10 @@ export interface MemberListener {
   told(number: number): void;
   /** Clears that the image may lack. A joiner has to know them. Null: none. */
   pendingClears(): RegionBitmap | null;
+  /** The regions that were ever dirty, which travel with snapshots. Null: unknown. */
+  readonly written?:
+    | { all(clean: RegionBitmap): RegionBitmap | null; replace(regions: RegionBitmap | null): void }
+    | undefined;
   /** The state can be used. */
   activated(how: Activation): void;
   /**

@@ -201,6 +201,8 @@ export interface Hello {
   readonly timedOut: boolean;
   /** The sender knows {@link untouched}. Older daemons do not. */
   readonly canCompare?: boolean;
+  /** The sender's snapshot may have the written regions. Older daemons could not decode it. */
+  readonly takesWritten?: boolean;
   /**
    * Runs of regions that the sender has found clean on the image, in this round of hellos. They need not be
    * all. Absent: it has not read the image.
@@ -272,13 +274,14 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 const HELLO_BYTES = 80;
-const HelloFlag = { TIMED_OUT: 1, WAS_OUT: 2, CAN_COMPARE: 4, COMPARED: 8 } as const;
+const HelloFlag = { TIMED_OUT: 1, WAS_OUT: 2, CAN_COMPARE: 4, COMPARED: 8, TAKES_WRITTEN: 16 } as const;
 
-function flagsOf({ timedOut, wasOut, canCompare, untouched }: Hello): number {
+function flagsOf({ timedOut, wasOut, canCompare, takesWritten, untouched }: Hello): number {
   return (
     (timedOut ? HelloFlag.TIMED_OUT : 0) |
     (wasOut ? HelloFlag.WAS_OUT : 0) |
     (canCompare === true ? HelloFlag.CAN_COMPARE : 0) |
+    (takesWritten === true ? HelloFlag.TAKES_WRITTEN : 0) |
     (untouched === undefined ? 0 : HelloFlag.COMPARED)
   );
 }
@@ -328,6 +331,7 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
     timedOut: has(HelloFlag.TIMED_OUT),
     wasOut: has(HelloFlag.WAS_OUT),
     canCompare: has(HelloFlag.CAN_COMPARE),
+    takesWritten: has(HelloFlag.TAKES_WRITTEN),
     untouched: has(HelloFlag.COMPARED) ? runs : undefined,
   };
 }

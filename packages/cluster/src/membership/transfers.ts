@@ -2,8 +2,7 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import { concatBytes } from '../agreed/bytes.js';
 import type { StateWatcher } from '../agreed/region-state.js';
 import { decodeSnapshot, encodeSnapshot, type Snapshot, type Waiting } from '../agreed/snapshot.js';
-import type { ReplicatedState } from '../agreed/state.js';
-import type { GroupMember, LeftMember, RingId } from '../group/contract.js';
+import type { GroupMember, LeftMember } from '../group/contract.js';
 import {
   CHUNK_BYTES,
   copyMessage,
@@ -22,11 +21,8 @@ export type Ordered =
   | { readonly left: LeftMember };
 
 /** A snapshot that has arrived whole, and what was ordered since it was taken. */
-export interface Arrived {
-  readonly state: ReplicatedState;
-  readonly agreedRing: RingId;
+export interface Arrived extends Snapshot {
   readonly kept: readonly Ordered[];
-  readonly pendingClears: RegionBitmap | null;
 }
 
 /**
@@ -132,10 +128,10 @@ export class Transfers {
     this.#pieces.push(chunk.bytes.slice());
     if (this.#pieces.length < chunk.count) return null;
     try {
-      const { state, agreedRing, pendingClears } = this.#assemble(regionCount);
+      const snapshot = this.#assemble(regionCount);
       const kept = this.#kept;
       this.#forget();
-      return { state, agreedRing, kept, pendingClears };
+      return { ...snapshot, kept };
     } catch (error) {
       return this.#failed(error instanceof Error ? error.message : String(error));
     }

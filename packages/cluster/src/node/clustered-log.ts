@@ -107,14 +107,12 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
       effects.reply = ReplyKind.UNKNOWN;
       return;
     }
-    // No reply: RESUME was answered at once, and the kernel's repeated query is answered when the log is
-    // live.
     if (
       this.replica.isReturning &&
       this.#owns &&
       (isRegionRequest(view.type) || view.type === RequestType.GET_SYNC_COUNT)
     )
-      return;
+      return this.#awaitGroup(view, effects);
     switch (view.type) {
       case RequestType.IN_SYNC:
         return this.#inSync(view, effects);
@@ -188,6 +186,19 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    */
   get #isRefused(): boolean {
     return this.replica.refusedFromStart && this.#table.state === 'live' && this.#owns;
+  }
+
+  /**
+   * The RESUME of a reconnect was answered at once, so its requests get no reply until the log is live. A node that
+   * cannot found the log answers those that permit no I/O, so that an idle mirror can be removed.
+   */
+  #awaitGroup({ type, regionCount }: FrameView, effects: Effects): void {
+    const { refusal, controls } = this.replica;
+    if (refusal === null) return;
+    if (type === RequestType.GET_SYNC_COUNT) effects.value(0);
+    else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
+    else if (type === RequestType.CLEAR_REGION) effects.ack();
+    else if (type === RequestType.FLUSH && regionCount === 0 && controls.areMarksDurable) effects.ack();
   }
 
   #missedResume(view: FrameView): boolean {

@@ -23,11 +23,16 @@ export class IoCompletions {
     const writer = core.image as ImageWriter;
     if (core.member === null) writer.readInVain();
     this.#group.during(effects, (member) => {
+      if (errno === 0 && writer.isTakingOver) writer.everDirty.read(core.controls.writtenOnImage());
       const { found, untouched, refusal, entries, problem } = writer.imageRead(image, errno, member, subject);
       effects.warning = problem ?? null;
       if (refusal !== undefined) {
+        if (member.phase !== 'founding') return;
+        // Only the copies of the log are missing. An earlier daemon may have served this table.
+        if (core.parameters.labelled === true && this.#lifecycle.isReturning)
+          return this.#group.postpone(subject?.doubt?.reason ?? refusal, effects);
         // Every daemon refuses this first leg. Refused like a start, the mirror can still be removed.
-        if (subject?.doubt?.copies === false && member.phase === 'founding') this.#lifecycle.wasNeverServed();
+        if (subject?.doubt?.copies === false) this.#lifecycle.wasNeverServed();
         member.refuseToFound(refusal);
       } else if (found !== undefined) {
         // Another state may have been chosen while the image was read.

@@ -1,7 +1,7 @@
-import { RegionBitmap } from '@dmlog/bitmap';
+import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LogState } from '@dmlog/log';
 import { Errno } from '@dmlog/protocol';
-import { bootIdWords, type Entry, EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
+import { type Entry, EntryType, entry, regionEntries } from '../agreed/entries.js';
 import { Presence } from '../agreed/node-state.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
@@ -9,6 +9,7 @@ import type { MirrorState } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
 import { answerAll, type Waiter } from './participation.js';
 import type { ReplicaCore } from './replica-core.js';
+import { oneLegEntries, reconnectEntries } from './used-table.js';
 
 /** The log of one of the mirror's tables. */
 export interface MirrorTable {
@@ -411,50 +412,8 @@ export class MirrorLifecycle {
     const isResuming = this.#mirrorState === 'resuming';
     if (isResuming && !this.#reconnected && !this.#core.kernelView.writesOneLeg)
       return [entry(EntryType.RESUMED)];
-    const marksUnknown = isResuming && this.#reconnected;
-    this.#adoptsMarks = marksUnknown;
-    const presence = marksUnknown ? this.#unknownMarks(state) : [entry(EntryType.RECONNECTED, [0])];
-    // Behind RECONNECTED: the group waits only for nodes with a live mirror.
-    return [...presence, ...this.#unknownToState(state)];
-  }
-
-  /** RECONNECTED comes last, because {@link adoptMarks} takes the marks that the state has by then. */
-  #unknownMarks({ inSync, nodes }: ReplicatedState): Entry[] {
-    const { controls, nodeId, bootId } = this.#core;
-    const { markable, areMarksDurable } = controls;
-    const here = nodes.get(nodeId);
-    const isKnown = here?.bootId === bootId && !here.stranger;
-    // The group keeps the marks of a node that it knows.
-    if (markable === null) return [entry(EntryType.RECONNECTED, [isKnown && areMarksDurable ? 0 : 1])];
-    const regions: number[] = [];
-    for (let r = markable.nextOne(0); r >= 0; r = markable.nextOne(r + 1)) if (inSync.get(r)) regions.push(r);
-    const marks = [...regionEntries(EntryType.MARK, regions), entry(EntryType.RECONNECTED, [0])];
-    if (isKnown) return marks;
-    // The group would give up all regions for a kernel that it does not know. After a second READY it knows it.
-    const boot = bootIdWords(bootId);
-    return [
-      entry(EntryType.READY, boot),
-      ...marks,
-      ...runEntries(EntryType.BROUGHT_GIVEN_UP, markable, boot),
-    ];
-  }
-
-  /**
-   * Regions that are work in the state, although this kernel assumes them in sync or writes them on one leg.
-   * The kernel got those answers from another state.
-   */
-  #unknownToState(state: ReplicatedState): Entry[] {
-    if (this.#mirrorState !== 'resuming') return [];
-    const { kernelView, bootId, nodeId } = this.#core;
-    if (!this.#reconnected) {
-      const forgotten = kernelView.forgottenOneLeg(state, nodeId);
-      return runEntries(EntryType.BROUGHT_GIVEN_UP, forgotten, bootIdWords(bootId));
-    }
-    if (!this.isFounder) return [];
-    // The kernel may assume any of these regions in sync. It would then write one leg without asking whether
-    // another node recovers the region.
-    const work = new RegionBitmap(state.regionCount);
-    work.copyFrom(state.work);
-    return runEntries(EntryType.BROUGHT_IN_SYNC, work, bootIdWords(bootId));
+    this.#adoptsMarks = isResuming && this.#reconnected;
+    if (this.#adoptsMarks) return reconnectEntries(this.#core, state, this.isFounder);
+    return isResuming ? oneLegEntries(this.#core, state) : [entry(EntryType.RECONNECTED, [0])];
   }
 }

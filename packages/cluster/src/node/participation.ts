@@ -140,6 +140,7 @@ export class Participation {
         commits.includeInPresence();
         return this.#lifecycle.presence(state);
       },
+      written: image?.everDirty,
       told: (number) => {
         if (marks.regions.count > 0) commits.resubmitted(number);
       },
@@ -193,6 +194,17 @@ export class Participation {
     this.#joining = false;
     core.image?.forget();
     core.recovery.forget(effects);
+  }
+
+  /**
+   * This node cannot found the log yet, and lets another node try. Its kernel keeps its marks and its `in_sync_hint`,
+   * so the table's requests go on waiting.
+   */
+  postpone(reason: string, effects: ClusterEffects): void {
+    this.#recordRefusal(reason, effects);
+    this.#refusedFromStart = false;
+    this.#retryAtMs = this.#core.nowMs + RETRY_MS;
+    this.leave(effects);
   }
 
   /** No table of this log is left on this node. */
@@ -333,13 +345,22 @@ export class Participation {
     member?.found(inSync);
   }
 
-  #activated({ replaced, founded, resumed, overtaken, pendingClears }: Activation): void {
+  #updateWritten({ replaced, founded, resumed, overtaken, pendingClears }: Activation): void {
+    const { image, controls } = this.#core;
+    if (founded) image?.everDirty.replace(controls.writtenOnImage());
+    else if (replaced) image?.everDirty.cleanedMany(pendingClears);
+    else if (resumed || overtaken) image?.everDirty.replace(null);
+  }
+
+  #activated(how: Activation): void {
+    const { replaced, founded, resumed, overtaken, pendingClears } = how;
     const { state, image, recovery, timeouts, commits, nodeId, nowMs } = this.#core;
     const lifecycle = this.#lifecycle;
     if (state === null) return;
     this.#refusal = null;
     this.#former = null;
     lifecycle.isFounder = founded;
+    this.#updateWritten(how);
     state.watcher = image ?? state.watcher;
     if (state.givenUp.count > 0) state.givenUpAt = state.position;
     if (replaced) image?.forget(founded, pendingClears);
@@ -386,10 +407,14 @@ export class Participation {
     answerAll(known, 0, effects);
   }
 
-  #refused(reason: string): void {
-    const effects = this.#effects as ClusterEffects;
+  #recordRefusal(reason: string, effects: ClusterEffects): void {
     if (reason !== this.#refusal) effects.warning = `this node cannot take part in the log: ${reason}`;
     this.#refusal = reason;
+  }
+
+  #refused(reason: string): void {
+    const effects = this.#effects as ClusterEffects;
+    this.#recordRefusal(reason, effects);
     this.#refusedFromStart = this.#lifecycle.refuse(effects);
     const { controls, nowMs } = this.#core;
     this.#retryAtMs = nowMs + (controls.joinsSuspended ? RETRY_MS : REFUSED_RETRY_MS);

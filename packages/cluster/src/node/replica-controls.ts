@@ -40,7 +40,9 @@ export class ReplicaControls {
   holdsReconnect = false;
   /** For a table that has reconnected: the regions that its kernel may have marked. Null: any. */
   markable: RegionBitmap | null = null;
-  /** That kernel has written no region before the group had its mark. */
+  /** The regions that were ever dirty, as of this node's last read or write of an image that records them. */
+  writtenOnImage: () => RegionBitmap | null = () => null;
+  /** The reconnected kernel has written no region before the group had its mark. */
   areMarksDurable = false;
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */
   joinsSuspended = false;

@@ -47,7 +47,7 @@ export class TableRecord {
     const goesOn = !this.replaced && goOn(found.state);
     if (found.state === 'suspended' || goesOn) this.state = found.state;
     const hasReconnected = (found.flags & Flag.RECONNECTED) !== 0;
-    if (goesOn) this.reconnected = hasReconnected;
+    if (goesOn || found.state === 'suspended') this.reconnected = hasReconnected;
     else if (found.state === 'constructed') this.reconnected ||= hasReconnected;
     this.writesOneLeg = (found.flags & Flag.WRITES_ONE_LEG) !== 0;
     this.reportedFullSync = (found.flags & Flag.REPORTED_FULL_SYNC) !== 0;

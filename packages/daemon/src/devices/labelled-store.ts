@@ -213,9 +213,12 @@ class LabelledMirror implements LabelledLegs {
     return unwritten;
   }
 
+  lastWritten(regionCount: number): RegionBitmap | null {
+    return this.#written(regionCount, this.copies.lastWritten);
+  }
+
   /** During a growth, tables have another count of regions than the log. */
-  #written(regionCount?: number): RegionBitmap | null {
-    const { written } = this.copies;
+  #written(regionCount?: number, written = this.copies.written): RegionBitmap | null {
     if (written === null || regionCount === undefined || regionCount === written.regionCount) return written;
     const resized = new RegionBitmap(regionCount);
     resized.load(written.bytes);

@@ -138,6 +138,8 @@ export interface LabelledLegs {
   readonly findPermit: () => Promise<string | null>;
   /** The regions that were never written, as of the image's last read or write. Null: unknown. */
   unwritten(regionCount?: number): RegionBitmap | null;
+  /** The other regions, also while the log is being read or has failed. Null: it was never read. */
+  lastWritten?(regionCount: number): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
   /** The identities of such legs, also of those that only the next table will have. */

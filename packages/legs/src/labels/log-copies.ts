@@ -3,7 +3,7 @@ import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log
 import { BITMAP_OFFSET, isComplete } from '@dmlog/log/internal';
 import type { ClusterClaim } from './cluster.js';
 import type { CopiesAccess } from './copies-access.js';
-import { CopyContent, type IsMarked } from './copy-content.js';
+import { CopyContent, type IsMarked, type LogContent } from './copy-content.js';
 import {
   closeAll,
   completeMembersOf,
@@ -72,6 +72,7 @@ export class LogCopies {
   epochStore: EpochStore | null = null;
   readonly #access: CopiesAccess;
   #session: Session | null = null;
+  #endedContent: LogContent | null = null;
   /** The newest label seen so far. It outlives a session: no later session may begin with an older label. */
   #known: Label | null;
   #hasBegunEpoch = false;
@@ -93,6 +94,11 @@ export class LogCopies {
   /** As of the last read or write. Null: that has failed. */
   get written(): RegionBitmap | null {
     return this.#session?.content.written ?? null;
+  }
+
+  /** Like {@link written}, but it outlives a failure. */
+  get lastWritten(): RegionBitmap | null {
+    return this.written ?? this.#endedContent?.written ?? null;
   }
 
   /** As of the last write: the legs that the record has in the table, and whose copies are out. */
@@ -288,6 +294,7 @@ export class LogCopies {
       const earlier = this.#session?.content;
       if (rereads) await this.#end();
       this.#session ??= await this.#load({ earlier });
+      this.#endedContent = null;
       return work(this.#session);
     });
     // After a failure nothing is known of the disks.
@@ -297,6 +304,7 @@ export class LogCopies {
 
   async #end(): Promise<void> {
     const copies = this.#session?.copies ?? [];
+    this.#endedContent = this.#session?.content ?? this.#endedContent;
     this.#session = null;
     await closeAll(copies);
   }

@@ -24,6 +24,8 @@ const RESTART_MS = 3000;
 const RECONNECT_MS = 10_000;
 
 const UNPROVEN = 'a leg is missing, and no witness shows whether the mirror ran on it alone';
+const WAYS_OUT =
+  'bring that leg back. Or take the mirror down everywhere, reboot the nodes whose I/O waits, and run dmlogctl up --force';
 
 /** For a table that is in use or halted. It cannot be refused, and its founder must not overwrite the record. */
 const UNREAD: ImageSubject = { legs: [], doubt: null, keepsRecord: true };
@@ -63,7 +65,13 @@ function mayBeInUse({ replica }: Founder, image: Uint8Array): boolean {
 function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge | null {
   const { uuid, replica, coordinator, standby } = founder;
   const isFounding = replica.image?.isFounding === true;
-  if (isFounding && replica.isReturning)
+  // The previous daemon has lost its state, and ended before it checked this table.
+  const isUnchecked =
+    replica.parameters.labelled === true &&
+    replica.mirror === 'suspended' &&
+    coordinator?.hasVerifiedTable === false &&
+    !coordinator.growth.isUnderWay;
+  if (isFounding && (replica.isReturning || isUnchecked))
     return (isRead, check) => judgeReconnect(founder, isRead ? image : null, check);
   if (coordinator === null && standby === null) return null;
   return async (isRead, check) => {
@@ -139,7 +147,7 @@ async function judgeReconnect(
   if (parameters.labelled === true || (await hasFailover())) await waitForOthers(replica);
   if (image === null) return (await hasFailover()) ? UNREAD : null;
   if (!(await isProven(coordinator)))
-    return { legs: [], doubt: { reason: `${UNPROVEN}: bring that leg back`, copies: false } };
+    return { legs: [], doubt: { reason: `${UNPROVEN}: ${WAYS_OUT}`, copies: false } };
   if (parameters.labelled === true || recordFault(image) !== null) return null;
   // The table of a degraded mirror is replaced if it has other legs than the record.
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;

@@ -136,7 +136,9 @@ export class ReplicaHost {
       this.#epoch = new SharedEpoch(
         this,
         sharedRecord(parts.state, init.uuid, 'epoch'),
-        kept?.history != null || this.coordinator?.growth.isUnderWay === true,
+        kept?.history != null ||
+          this.coordinator?.isHalted === true ||
+          this.coordinator?.growth.isUnderWay === true,
       );
       init.labelled.shareEpochs?.(this.#epoch);
     }

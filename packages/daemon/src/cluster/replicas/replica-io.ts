@@ -40,6 +40,8 @@ export class ReplicaIo {
     const { replica, io, wake } = init;
     const { image } = replica;
     this.#init = init;
+    replica.controls.writtenOnImage = () =>
+      init.table()?.store?.labelled?.lastWritten?.(replica.parameters.regionCount) ?? null;
     this.#image = image === null ? null : init.allocateImage(image.imageBytes);
     this.#checks =
       image &&

@@ -167,6 +167,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
       this.#lookup.lookUp();
       const previous = this.host.table?.log;
+      this.host.replica.controls.areMarksDurable = this.store?.labelled?.hasDurableMarks === true;
       this.host.use(this, this.log.marksUnknown);
       this.#events.begin(previous);
     } else if (view.type === RequestType.GET_SYNC_COUNT && this.#events.takesCount(view.seq, port))
@@ -181,11 +182,8 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   /** After a loss of state this node marks only what its kernel may have marked, so the rest stays unwritten. */
   async #readMarkable(labelled: LabelledLegs): Promise<void> {
-    const markable =
+    this.host.replica.controls.markable =
       (await withTimeout(labelled.findMarkable(this.parameters.regionCount), MARKABLE_MS_MAX)) ?? null;
-    const { controls } = this.host.replica;
-    controls.markable = markable;
-    controls.areMarksDurable = labelled.hasDurableMarks === true;
   }
 
   /**

@@ -1,0 +1,90 @@
+import type { DaemonStatus } from '@dmlog/control';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { startClusterd } from '../src/clusterd.js';
+import { bootCluster, type Cluster, type Disk, disk } from '../src/index.js';
+import { DATA_AT } from './labelled-rig.js';
+import { Rig, SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+
+const lab = useLab();
+
+const MIB = 1 << 20;
+const shared = (size: string): Disk => disk(size, { shared: true });
+const disks = { a: shared('32M'), b: shared('32M'), c: shared('1M'), log: shared('1M') };
+
+let cluster: Cluster;
+let nodes: [Rig, Rig];
+
+const write = ({ machine }: Rig, mib: number) =>
+  machine.run(`yes | dd of=/dev/mapper/m bs=4k count=1 seek=${mib * 256} iflag=fullblock oflag=direct`, {
+    timeoutMs: SLOW.timeout,
+  });
+const onLegs = (mib: number): string[] =>
+  [disks.a, disks.b].map((leg) => leg.read(DATA_AT + mib * MIB, 1).toString());
+const refusalOf = async ({ singled }: Rig) =>
+  ((await singled.status()) as DaemonStatus).logs[0]?.cluster?.refusal;
+
+/** Both daemons lose their state, and leg b fails for these nodes before they are back. */
+async function loseStates(withoutLeg: readonly Rig[]): Promise<void> {
+  await Promise.all(nodes.map(({ singled }) => singled.stop('SIGKILL')));
+  await Promise.all(withoutLeg.map((node) => node.fail('b')));
+  await Promise.all(
+    nodes.map(async (node) => {
+      await node.machine.run('rm -r /run/dmlog/state');
+      node.singled = await startClusterd(node.machine, { args: ['--log-level', 'info'] });
+    }),
+  );
+}
+
+async function expectWhole(writtenRegions: number): Promise<void> {
+  const [first] = nodes;
+  for (const node of nodes) await node.singled.process.waitFor('log destroyed by the kernel', SLOW.timeout);
+  for (const node of nodes) await node.becomes('a b in sync');
+  expect((await first.ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
+  expect(JSON.parse((await first.ctl('examine /dev/mapper/a --json')).stdout)).toMatchObject({
+    writtenRegions,
+  });
+}
+
+beforeAll(async () => {
+  cluster = await bootCluster(lab(), { machines: 2, modules: ['dm-delay', 'dm-flakey'], disks });
+  nodes = (await Promise.all(
+    cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b'], '')),
+  )) as [Rig, Rig];
+  await nodes[0].ctl('create m /dev/mapper/a /dev/mapper/b --clustered');
+  await nodes[1].ctl('import m');
+  for (const node of nodes) await write(node, 2);
+});
+afterAll(() => cluster?.powerCut());
+
+describe('a labelled mirror without a witness, after all daemons have lost their state', () => {
+  it('holds a write until some node reaches all legs', async () => {
+    await loseStates(nodes);
+    for (const node of nodes) await expect.poll(() => refusalOf(node), SLOW).toContain('a leg is missing');
+    const written = write(nodes[0], 6);
+    // A command takes the node longer than a write would.
+    await nodes[0].ctl('status', false);
+    expect(onLegs(6)).toEqual(['\0', '\0']);
+    for (const node of nodes) await node.heal('b');
+    await written;
+    await expectWhole(2);
+    expect(onLegs(6)).toEqual(['y', 'y']);
+  });
+
+  it('takes no other region for written if one node lacks a leg', async () => {
+    await loseStates([nodes[1]]);
+    await write(nodes[1], 10);
+    await nodes[1].heal('b');
+    await expectWhole(3);
+    expect(onLegs(10)).toEqual(['y', 'y']);
+  });
+
+  it('can be taken down, and started without that leg', async () => {
+    await loseStates(nodes);
+    for (const node of nodes) await expect.poll(() => refusalOf(node), SLOW).toContain('a leg is missing');
+    await Promise.all(nodes.map((node) => node.ctl('down m')));
+    await nodes[0].ctl('up m --force');
+    await write(nodes[0], 14);
+    expect(onLegs(14)).toEqual(['y', '\0']);
+  });
+});
