@@ -24,6 +24,8 @@ const FORCED = {
   'survivor-death': 'The last leg does not die for good between its test and the record of the drop.',
   'last-leg-fsync':
     "The kernel acknowledges an fsync that a lone leg fails before its table's first write. After any failed fsync it can write without a mark.",
+  'all-written':
+    'Only the runtime state knows where such a kernel writes without a mark. If that is lost too, all regions count as written.',
   'default-leg-read':
     'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
 } as const;
@@ -38,8 +40,6 @@ const OPEN = {
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
   'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
-  'all-written':
-    'A daemon without its state takes all regions for written if it finds no current log, or its lone leg has failed.',
   'second-fault': 'I/O may fail from the second fault on, even if a complete leg is left.',
 } as const;
 

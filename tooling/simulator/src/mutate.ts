@@ -282,3 +282,20 @@ export const REPEATED_WAKES = change(IDLE_KERNEL, 'clearTimeout(this.#timer);', 
 
 /** No kernel is woken for work that no node has leased. */
 export const UNWOKEN_KERNELS = change(IDLE_KERNEL, 'return isUnclaimed &&', 'return false &&');
+
+/** A clustered table begins before its device's events are counted. */
+export const EARLY_COUNT = change('daemon/src/cluster/replicas/leg-events.ts', 'this.#early ??= [];', '');
+
+/** A labelled table in use is refused like a start. */
+export const REFUSED_RECONNECT = change(
+  'cluster/src/node/io-completions.ts',
+  'core.parameters.labelled === true',
+  'false',
+);
+
+/** A node that reloads misses the failures that were reported during its suspend. */
+export const OLD_REPORTS = change(
+  'daemon/src/cluster/legs/follower.ts',
+  '(report) => report ?? []',
+  '() => []',
+);

@@ -110,7 +110,7 @@ const STORY_SEEDS = [
   // A returning node gives up its state, and the donor of its snapshot loses its own.
   12_000_222,
   // A cluster grows its mirror while a halted daemon restarts, a node starts, or the log device fails.
-  3_420_018, 3_420_111, 4_420_127, 4_422_286, 4_423_737,
+  3_420_005, 3_420_018, 3_420_111, 4_420_127, 4_422_286, 4_423_737,
   // The log device fails the one read of a starting node that founds the log.
   4_423_268,
   // A founder cannot write its record. It becomes the writer again after another writer has dropped a leg.
@@ -344,6 +344,18 @@ const STORY_SEEDS = [
   7_641_131, 7_641_386,
   // The state is lost while the last leg fails an fsync, and its log cannot be read.
   11_515_018,
+  // All daemons lose their state while a leg fails, and there is no witness.
+  8_540_141, 8_540_098, 12_540_031,
+  // A node without its state cannot read the log. A late RESUME revives a suspended table.
+  8_641_065, 12_540_015, 12_540_167,
+  // Only one of the nodes without state still has the pulled disk in its table.
+  12_540_331,
+  // A leg fails the first fsync of a table. The last leg fails one before a reload.
+  10_540_001, 9_540_182,
+  // The state is lost between the kernel's two queries for a write, and no log can be read.
+  11_540_594,
+  // A hand-over follows a lost state. The next daemon finds only a dropped leg, or gets a late RESUME.
+  12_541_338, 12_541_364,
   // Two nodes reboot and found the log, while a write of the third is stalled.
   3_490_001,
   // A held table writes nothing that its stale leg has already.

@@ -1,5 +1,6 @@
 import {
   COPIES_AFTER_LOST_STATE,
+  EARLY_COUNT,
   EARLY_TESTS,
   FAILING_STAND_IN,
   LOADED_TABLES_KNOWN,
@@ -125,5 +126,11 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
     find: 'if (isBlank &&',
     replace: 'if (false &&',
+  },
+  {
+    ...EARLY_COUNT,
+    name: 'all faults: the first failure of a table counts for the one before',
+    seed: 10_540_001,
+    on: SHARED,
   },
 ];

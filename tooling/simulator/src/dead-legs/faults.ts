@@ -147,14 +147,11 @@ export class LegFaults {
         host.killDaemon(false);
         return host.startDaemon();
       case 'loseState':
-        // The kernel ignores a failed RESUME, so nothing would stop a hand-written table with a stale leg.
-        if (!host.mayLoseDaemon || (parameters.startsByHand && !host.mapper.isOpen)) return;
-        this.#count(`node ${host.nodeId}: the daemon dies, and its state is lost`);
-        site.coverage.saw('daemon state lost');
-        site.ledger.copyAll();
-        host.killDaemon(false);
-        host.loseState();
-        return host.startDaemon();
+        return this.#loseStates([host]);
+      case 'loseAllStates':
+        if (random.chance(0.5)) this.#lose(disk, false);
+        else this.#cutPath(disk, random.chance(0.5) ? hosts : [host]);
+        return this.#loseStates(random.shuffled(hosts));
       case 'handOver':
         site.story?.(`*** node ${host.nodeId}: the daemon is to hand over its place`);
         return host.handOver();
@@ -196,6 +193,22 @@ export class LegFaults {
   /** Cuts the power of the node that is cut off, if there is one. */
   fence(): void {
     for (const host of this.#site.hosts) if (host.isCutOff) this.#crash(host, 'is fenced');
+  }
+
+  async #loseStates(hosts: readonly Host[]): Promise<void> {
+    const { parameters, coverage, ledger } = this.#site;
+    // The kernel ignores a failed RESUME, so nothing would stop a hand-written table with a stale leg.
+    const victims = hosts.filter(
+      (one) => one.mayLoseDaemon && (!parameters.startsByHand || one.mapper.isOpen),
+    );
+    for (const host of victims) {
+      this.#count(`node ${host.nodeId}: the daemon dies, and its state is lost`);
+      coverage.saw('daemon state lost');
+      ledger.copyAll();
+      host.killDaemon(false);
+      host.loseState();
+    }
+    for (const host of victims) await host.startDaemon();
   }
 
   #cutOff(host: Host): void {

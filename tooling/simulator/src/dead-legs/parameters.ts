@@ -3,6 +3,7 @@ import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 import { FOUNDER_PARAMETERS, meetsFounders } from './founder-faults.js';
 import { failsLoneLegs, LONE_LEG_PARAMETERS } from './lone-leg-faults.js';
+import { lostStateFaultsOf } from './lost-state-faults.js';
 import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from './target-faults.js';
 
 const LEG_FAULTS = [
@@ -24,7 +25,8 @@ export type LegFault =
   | 'failLoneLeg'
   | 'repairLoneLeg'
   | (typeof LEG_FAULTS | typeof NODE_FAULTS)[number]
-  | 'loseState';
+  | 'loseState'
+  | 'loseAllStates';
 
 /** What a seed decides once of a world in which legs die. */
 export interface LegParameters {
@@ -301,7 +303,8 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
   };
   const cold = { ...world, ...readParametersOf(seed, world) };
   const drawn = familyOf(seed).startsWith('hot extents') ? withHotExtents(cold, random, steps) : cold;
-  if (meetsAllFaults(seed)) return withAllFaults(drawn, random);
+  if (meetsAllFaults(seed))
+    return withAllFaults({ ...drawn, faults: [...drawn.faults, ...lostStateFaultsOf(seed)] }, random);
   if (drawn.logFaultRate > 0 && !clustered) {
     const local = withDeadLocalLog(drawn, random, steps);
     const { logFaultRate, legCount } = local;

@@ -26,7 +26,7 @@ export class Exposure {
       if (live?.keepsLog === true && live.logFailure && live.hash.flushFailure && !this.isUncovered)
         this.#excusedUntilMs = nowMs + COVERED_MS_MAX;
     }
-    ledger.isAllWritten ||= (this.#reconnectsWithoutLog || this.#doubtsLoneLeg) && excuse('all-written');
+    ledger.isAllWritten ||= this.#doubtsLoneLeg && excuse('all-written');
     try {
       ledger.checkDisks();
       this.isUncovered = false;
@@ -43,18 +43,6 @@ export class Exposure {
         hasLostState &&
         live?.keepsLog === true &&
         (live.letters[0] === 'D' || mapper.table?.paths[0]?.works === false || !mapper.exists),
-    );
-  }
-
-  /** A clusterd can read no complete leg, or nothing shows it that a failing leg has no later marks. */
-  get #reconnectsWithoutLog(): boolean {
-    const { hosts, harm, ledger, otherDisks } = this.#site;
-    if (hosts.length === 1 || !ledger.isStateLost) return false;
-    const hasWitness = otherDisks.some(({ worksForAll }) => worksForAll);
-    return (
-      (!hasWitness || harm.sound.length === 0) &&
-      hosts.some(({ kernel }) => kernel.wide.reconnecting > 0) &&
-      hosts.some(({ mapper }) => mapper.table?.paths.some(({ works }) => !works))
     );
   }
 }

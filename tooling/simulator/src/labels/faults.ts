@@ -138,12 +138,10 @@ export class LabelFaults {
         return this.#cutOff(host);
       case 'killDaemon':
       case 'loseState':
-        if (!host.mayLoseDaemon) return;
-        this.#count(`node ${host.nodeId}: the daemon dies`);
-        coverage.saw('daemon death');
-        host.killDaemon(false);
-        if (name === 'loseState') this.#loseState(host);
-        return host.startDaemon();
+        return this.#restart([host], name === 'loseState');
+      case 'loseAllStates':
+        for (const leg of legs) if (random.chance(0.5)) this.#fail(leg, random.chance(0.5) ? hosts : [host]);
+        return this.#restart(random.shuffled(hosts), true);
       case 'killCommand':
         if (host.command === null) return;
         this.#count(`node ${host.nodeId}: dmlogctl is killed`);
@@ -180,6 +178,17 @@ export class LabelFaults {
     this.#count(`node ${host.nodeId} ${how}`);
     host.crash();
     this.#site.boot(host);
+  }
+
+  async #restart(hosts: readonly LabelHost[], losesState: boolean): Promise<void> {
+    const victims = hosts.filter(({ mayLoseDaemon }) => mayLoseDaemon);
+    for (const host of victims) {
+      this.#count(`node ${host.nodeId}: the daemon dies`);
+      this.#site.coverage.saw('daemon death');
+      host.killDaemon(false);
+      if (losesState) this.#loseState(host);
+    }
+    for (const host of victims) await host.startDaemon();
   }
 
   #loseState(host: LabelHost): void {

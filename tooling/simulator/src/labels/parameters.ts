@@ -1,6 +1,7 @@
 import type { Layout } from '@dmlog/legs/internal';
 import { FOUNDER_PARAMETERS, meetsFounders } from '../dead-legs/founder-faults.js';
 import { failsLoneLegs, LONE_LEG_PARAMETERS } from '../dead-legs/lone-leg-faults.js';
+import { losesAllStates, lostStateFaultsOf } from '../dead-legs/lost-state-faults.js';
 import {
   ALL_FAULTS,
   allFaultsOf,
@@ -33,6 +34,7 @@ const FAULTS = [
 export type LabelFault =
   | (typeof FAULTS)[number]
   | 'move'
+  | 'loseAllStates'
   | 'crash'
   | 'cutOff'
   | 'failTarget'
@@ -101,7 +103,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const nodeIds = clustered ? [1, 2, 3].slice(0, meetsFounders(seed) ? 3 : random.pick([2, 2, 3])) : [1];
   const regionCount = meetsGrowth(seed)
     ? 16
-    : failsTargets(seed) || failsLoneLegs(seed)
+    : failsTargets(seed) || failsLoneLegs(seed) || losesAllStates(seed)
       ? TARGET_REGION_COUNT
       : random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
@@ -127,7 +129,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     witness: random.pick(clustered ? ['device', 'none'] : ['device', 'device', 'file', 'file', 'none']),
     oldDataChance: random.pick([0, 0, 0.5, 1]),
     haveCaches: random.chance(0.5),
-    integratedFlush: random.chance(0.5),
+    integratedFlush: random.chance(0.5) || losesAllStates(seed),
     lazyClear: {
       milliseconds: random.pick([waitsForHeat ? 10 : 0, 10, 100, 3000]),
       regionsMax: random.pick([2, 1000]),
@@ -140,7 +142,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     waitsForHeat,
     eventLagMsMax: eventLagOf(seed),
     listsNodes: isHarsh(seed),
-    losesStateAlone: !losesStates(seed) && !meetsDrops(seed),
+    losesStateAlone: !losesStates(seed) && !meetsDrops(seed) && !losesAllStates(seed),
     shares: random.pick([
       { reads: 0.4, fsyncs: 0.3 },
       { reads: 0.1, fsyncs: 0.1 },
@@ -155,6 +157,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     labelFaults: [
       ...(meetsReloads(seed) ? (['replace', 'replace', 'reload', 'reload'] as const) : []),
       ...(losesStates(seed) ? (['loseState', 'loseState'] as const) : []),
+      ...lostStateFaultsOf(seed),
       ...(['cutPath', 'repair', 'powerCut'] as const),
       ...[...FAULTS, clustered ? ('crash' as const) : ('move' as const)].flatMap(weighted),
     ],

@@ -410,6 +410,7 @@ export class LabelWorld implements FaultSite {
     const lacksSource =
       ledger.isLastCopyDead ||
       ledger.isWitnessAhead ||
+      (parameters.witness === 'none' && harm.needsWord && this.hosts.some(asksForReboot)) ||
       this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
     if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
       return this.#faults.powerCut(false, false);
@@ -481,3 +482,6 @@ export class LabelWorld implements FaultSite {
     return null;
   }
 }
+
+const asksForReboot = ({ daemon }: LabelHost): boolean =>
+  daemon?.running?.status().logs.some(({ cluster }) => cluster?.refusal?.includes('reboot')) === true;
