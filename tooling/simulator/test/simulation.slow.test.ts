@@ -353,7 +353,7 @@ const STORY_SEEDS = [
   // A leg fails the first fsync of a table. The last leg fails one before a reload.
   10_540_001, 9_540_182,
   // The state is lost between the kernel's two queries for a write, and no log can be read.
-  11_540_594,
+  11_540_594, 11_543_019,
   // A hand-over follows a lost state. The next daemon finds only a dropped leg, or gets a late RESUME.
   12_541_338, 12_541_364,
   // Two nodes reboot and found the log, while a write of the third is stalled.

@@ -86,10 +86,23 @@ export class HeldTableQueries {
     // Without the gate, "no" sends a write to the first leg alone, unless a leg has failed (dm-raid1.c, do_writes).
     const holdsWrites = legs?.hidesFailures?.() !== true && this.#seen.some(({ health }) => health !== 'A');
     if (!facts.hasGate && !holdsWrites) return this.#answerUncopied(others.length === 0);
-    // The kernel asks twice for a write. After the lost daemon's "yes", a "no" sends it to all legs without a mark.
-    if (others.length === 0 && (await this.#answerUncopied(false)) === null) return null;
     const fallbacks = others.filter((_, at) => (this.#seen[at + 1]?.health ?? 'A') === 'A');
-    return fallbacks.length > 0 && !fallbacks.includes(false);
+    if (fallbacks.length > 0 && !fallbacks.includes(false)) return true;
+    return facts.hasGate ? false : this.#answerWithoutFallback(others.length === 0);
+  }
+
+  /**
+   * The kernel asks twice for a write. After the lost daemon's "yes", a "no" sends that write to all legs without a
+   * mark. So "no" is the last resort.
+   */
+  async #answerWithoutFallback(lacksRecord: boolean): Promise<boolean | null> {
+    const { labelled, disk } = this.#table;
+    if (!disk.hasLostState) return false;
+    if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
+    if (labelled === undefined || this.#isEnding) return false;
+    if ((await labelled.findSources().catch(() => [])).length === 0) return null;
+    // That leg may have recovered since the copy was tried.
+    return lacksRecord && (await labelled.readRecord().catch(() => null)) !== null ? null : false;
   }
 
   /**

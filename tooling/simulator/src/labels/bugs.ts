@@ -64,8 +64,8 @@ const WITHOUT_STALE_COPY: Mutation = {
 const ANSWERS_WITHOUT_LOG: Mutation = {
   name: 'a held table answers before it can read its log',
   file: WITHOUT_STALE_COPY.file,
-  find: '|| this.#isEnding',
-  replace: '|| true',
+  find: '  #isEnding = false;',
+  replace: '#isEnding = true;',
 };
 
 /** A founder leaves the check of the witness to `dmlogctl up`. */
@@ -431,8 +431,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     on: 'labels',
     given: [WITHOUT_STALE_COPY, ...UNCHECKED_ENDS],
     file: 'packages/daemon/src/logs/held-table-queries.ts',
-    find: 'return fallbacks.length > 0 &&',
-    replace: 'return !facts.hasGate || fallbacks.length > 0 &&',
+    find: 'if (fallbacks.length > 0 &&',
+    replace: 'if (!facts.hasGate || fallbacks.length > 0 &&',
   },
   {
     ...WITHOUT_STALE_COPY,
