@@ -5,7 +5,8 @@ import { EndCheck } from '../leg-health/end-check.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { LateAnswers } from '../requests/served.js';
 
-const CHECK_MS_MAX = 5000;
+/** A lost reply delays the letters by 15 s. Giving up makes all regions count as written for good. */
+const CHECK_MS_MAX = 35_000;
 
 export interface TableWithoutState extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   readonly uuid: string;
