@@ -356,6 +356,8 @@ const STORY_SEEDS = [
   11_540_594, 11_543_019,
   // A hand-over follows a lost state. The next daemon finds only a dropped leg, or gets a late RESUME.
   12_541_338, 12_541_364,
+  // A lost datagram delays the letters of a lone leg, or the end of a removed table.
+  11_518_150, 11_518_136,
   // Two nodes reboot and found the log, while a write of the third is stalled.
   3_490_001,
   // A held table writes nothing that its stale leg has already.

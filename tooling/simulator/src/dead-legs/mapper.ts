@@ -199,8 +199,7 @@ export class Mapper {
     if (verb === 'info') return path.number;
     if (verb !== 'remove') return this.#unknown(args);
     // A removed table holds its anchor until its threads have ended.
-    if (path.number === LOG_NUMBER && this.kernel.wide.lostThreads > 0)
-      return new DmsetupError(`${name} is busy`);
+    if (path.number === LOG_NUMBER && this.kernel.isStalled) return new DmsetupError(`${name} is busy`);
     this.#doomed.add(path);
     this.#reap();
     return '';

@@ -2,7 +2,7 @@ import { RequestType } from '@dmlog/protocol';
 import type { Random } from '../random.js';
 import type { Bio } from './bio.js';
 import { Mirror, type MirrorIo, type MirrorTarget } from './mirror.js';
-import type { RequestProxy } from './proxy.js';
+import { RETRY_MS, type RequestProxy } from './proxy.js';
 import type { KernelShared } from './shared.js';
 import { type Body, type Request, Thread, ThreadState } from './thread.js';
 import { type KernelWide, UserLog } from './user-log.js';
@@ -315,6 +315,14 @@ export class Kernel {
       log.lateFlushAtMs = -1;
       yield* log.lateFlush();
     }
+  }
+
+  /** A thread waits for a daemon, or has had no answer for a second. */
+  get isStalled(): boolean {
+    const { lostThreads, nowMs } = this.wide;
+    const isLate = ({ state, wakeAtMs }: Thread): boolean =>
+      state === ThreadState.WAITS && nowMs > wakeAtMs - RETRY_MS + 1000;
+    return lostThreads > 0 || this.#threads.some(isLate);
   }
 
   /** One thread goes on. False: none can. */
