@@ -358,6 +358,8 @@ const STORY_SEEDS = [
   12_541_338, 12_541_364,
   // A lost datagram delays the letters of a lone leg, or the end of a removed table.
   11_518_150, 11_518_136,
+  // A replaced table reconnects while the next one reads the image, and its DTR is lost.
+  11_535_787,
   // Two nodes reboot and found the log, while a write of the third is stalled.
   3_490_001,
   // A held table writes nothing that its stale leg has already.

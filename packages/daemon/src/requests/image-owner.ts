@@ -32,12 +32,12 @@ export function settleImage(logs: LogRegistry<Served>, resumed: Served, isUsed: 
   const isFirst = resumed.log.state === 'constructed';
   if (!isFirst && resumed.log.state !== 'suspended') return ImageVerdict.OURS;
   for (const [, other] of logs.entries()) {
-    if (
-      other.imageKeeper === resumed.imageKeeper ||
-      other.device !== resumed.device ||
-      other.log.state !== 'live'
-    )
-      continue;
+    if (other.imageKeeper === resumed.imageKeeper || other.device !== resumed.device) continue;
+    // A replaced table reconnects for its last FLUSH, while the next one reads the image. Clustered logs take turns
+    // in their group.
+    if (other.log.state === 'resuming' && !isFirst && !other.parameters.clustered)
+      return ImageVerdict.OTHER_TABLE;
+    if (other.log.state !== 'live') continue;
     if (!isFirst || !isUsed) return ImageVerdict.OTHER_TABLE;
     if (!other.giveUpImage()) return ImageVerdict.LATER;
   }

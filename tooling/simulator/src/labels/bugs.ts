@@ -125,6 +125,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'takesWritten: true',
     replace: 'takesWritten: false',
   },
+  {
+    name: 'a replaced table takes the image while the next one reads it',
+    seed: 11_535_787,
+    on: 'all faults and labels',
+    file: 'packages/daemon/src/requests/image-owner.ts',
+    find: "other.log.state === 'resuming'",
+    replace: 'false',
+  },
   { ...ANSWERS_WITHOUT_LOG, seed: 7_641_386, on: 'labels' },
   {
     name: 'a lone leg without state and log is held, and its writes are never logged',
