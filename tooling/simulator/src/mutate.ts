@@ -299,3 +299,10 @@ export const OLD_REPORTS = change(
   '(report) => report ?? []',
   '() => []',
 );
+
+/** A node without its state uses only the written regions that it reads itself. */
+export const UNSHARED_WRITTEN = change(
+  'cluster/src/node/used-table.ts',
+  'image?.everDirty.all(clean) ?? null',
+  'null',
+);

@@ -2,6 +2,7 @@ import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   CHECK_WITHIN_FLUSH,
   change,
+  EARLY_COUNT,
   EARLY_TESTS,
   FAILING_STAND_IN,
   FEWER_FAULTS,
@@ -206,6 +207,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
     given: [
+      EARLY_COUNT,
       EARLY_TESTS,
       UNWOKEN_KERNELS,
       NEVER_TENTATIVE,
@@ -242,7 +244,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   { ...UNRECORDED_IN_DROP, seed: 1_999_738, given: UNCHECKED_ENDS, on: 'dead legs' },
   {
     ...UNREAD_LETTERS,
-    given: [EARLY_TESTS, NEVER_TENTATIVE, ...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
+    given: [EARLY_COUNT, EARLY_TESTS, NEVER_TENTATIVE, ...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     seed: 6_991_008,
     on: 'hot extents and shared dead legs',
   },

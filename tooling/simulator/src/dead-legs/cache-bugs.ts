@@ -1,5 +1,6 @@
 import {
   change,
+  EARLY_COUNT,
   EARLY_FULL_COUNT,
   EARLY_TESTS,
   FAILING_STAND_IN,
@@ -54,7 +55,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: end a bare table without a check (cluster)',
     seed: 3_401_118,
-    given: [EARLY_TESTS, NEVER_TENTATIVE],
+    given: [EARLY_COUNT, EARLY_TESTS, NEVER_TENTATIVE],
   },
   {
     ...change('daemon/src/cluster/legs/leg-coordinator.ts', 'this.#follower.reporter.inherit(report);', ';'),

@@ -1,4 +1,5 @@
 import {
+  EARLY_COUNT,
   FAILING_STAND_IN,
   type Mutation,
   TRUSTED_EVENT,
@@ -35,7 +36,7 @@ export const READ_BUGS: readonly Mutation[] = [
     needs: (world) => isWritten(world) && world.commandMsMax >= 200,
     find: "return this.#path === 'direct' || this.#path === 'unknown';",
     replace: 'return false;',
-    given: UNCHECKED_ENDS,
+    given: [EARLY_COUNT, ...UNCHECKED_ENDS],
   },
   {
     name: 'read path: gain a leg before the copy has ended',

@@ -1,5 +1,6 @@
 import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
+  EARLY_COUNT,
   EARLY_TESTS,
   FAILING_STAND_IN,
   FOUNDER_KNOWS_NO_LOSS,
@@ -16,6 +17,7 @@ import {
   UNCOPIED_HELD_READS,
   UNREAD_LETTERS,
   UNSHARED_PULLS,
+  UNSHARED_WRITTEN,
   UNWRITTEN_STAND_IN,
   WITHOUT_WAIT,
 } from '../mutate.js';
@@ -249,7 +251,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a leg without its copy of the log stays in the table',
     seed: 8_766_570,
-    given: [EARLY_TESTS, UNORDERED_PIECES, ...UNCHECKED_ENDS],
+    given: [EARLY_COUNT, EARLY_TESTS, UNORDERED_PIECES, ...UNCHECKED_ENDS],
     on: 'shared labels',
     file: 'packages/legs/src/failover/leg-changes.ts',
     find: 'losses.push(outdated);',
@@ -487,6 +489,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'attempt === PROOF_ATTEMPTS',
     replace: 'true',
+    given: UNSHARED_WRITTEN,
   },
   {
     name: 'a rebuild that is on record is held after a loss of state',
@@ -537,6 +540,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/node/kernel-requests.ts',
     find: "if (mirrorState === 'suspended') return effects.pair(0, 0);",
     replace: '',
+    given: REFUSED_RECONNECT,
   },
   {
     name: 'a disk is labelled anew while the cluster adds it',
@@ -562,7 +566,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/legs/src/failover/state-machine.ts',
     find: 'if (needsLogBack(legs, reports, withoutLog))',
     replace: 'if (false)',
-    given: [EARLY_TESTS, NEVER_TENTATIVE, ...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
+    given: [
+      EARLY_COUNT,
+      EARLY_TESTS,
+      NEVER_TENTATIVE,
+      ...KERNEL_COPIES,
+      LOST_STATE_HARMS_LEGS,
+      ...UNCHECKED_ENDS,
+    ],
   },
   {
     ...WITHOUT_VERDICT,
