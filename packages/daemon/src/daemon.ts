@@ -257,7 +257,14 @@ class Daemon implements RunningDaemon {
       logTypes,
       openStore:
         parts.openStore ??
-        ((device, anchorOf) => openStore(device, { allowRegularFile, onBlind, anchorOf, logger })),
+        ((device, anchorOf) =>
+          openStore(device, {
+            allowRegularFile,
+            onBlind,
+            anchorOf,
+            assumeUsedDisks: config.assumeUsedDisks,
+            logger,
+          })),
       allocateImage,
       findName: parts.findName ?? mirrorName,
       requireReadPaths: () => this.#readPaths.requireReadAccess(),

@@ -170,11 +170,11 @@ const DATA_AT = LAYOUT.dataOffsetSectors * 512;
 const REGION_BYTES = LAYOUT.regionSectors * 512;
 
 /** Legs whose data is filled with these bytes. 0 is a blank disk. `writes`: the leg and position of each write. */
-async function filledLegs(fills: readonly number[], isClustered: boolean) {
+async function filledLegs(fills: readonly number[], isClustered: boolean, assumesUsed = false) {
   const writes: [string, number][] = [];
   const disks = await Promise.all(
     LEGS.map(async (leg, i): Promise<RawDisk> => {
-      const disk = await newLeg(leg, { ...LABEL, isClustered, hasOldData: fills[i] !== 0 });
+      const disk = await newLeg(leg, { ...LABEL, isClustered, hasOldData: fills[i] !== 0 && !assumesUsed });
       await disk.write(allocate(8 * REGION_BYTES).fill(fills[i] as number), DATA_AT);
       return {
         ...disk,
@@ -182,7 +182,7 @@ async function filledLegs(fills: readonly number[], isClustered: boolean) {
       };
     }),
   );
-  const copies = await newCopies(undefined, { openLegs: async () => disks });
+  const copies = await newCopies(undefined, { openLegs: async () => disks, assumesUsed });
   await copies.beginEpoch({});
   const image = (await copies.read()).image.slice();
   return {
@@ -239,6 +239,16 @@ it.for([
     expect([await bytesIn(1), await bytesIn(2)]).toEqual([equal, fills]);
     await store(0xff);
     expect(await store(0xfd)).toEqual(onBoth(IMAGE_AT));
+  },
+);
+
+it.for([false, true])(
+  'clustered %s: legs that looked blank are made equal if they are assumed used',
+  async (isClustered) => {
+    const { store, bytesIn } = await filledLegs([1, 2], isClustered, true);
+    await store(0xfd);
+    expect(await bytesIn(1)).toEqual(isClustered ? [1, 1] : [0, 0]);
+    expect(await bytesIn(2)).toEqual([1, 2]);
   },
 );
 

@@ -63,6 +63,7 @@ export function loadConfig(sources: ConfigSources = {}): DaemonConfig {
     markAheadBytes: flags.markAheadBytes ?? file.markAheadBytes ?? MARK_AHEAD_BYTES_DEFAULT,
     resyncRateMax: file.resyncRateMax ?? 0,
     hotBytesMax: file.hotBytesMax ?? HOT_BYTES_DEFAULT,
+    assumeUsedDisks: file.assumeUsedDisks ?? false,
     cluster: clusterOf(file),
     deadLegs: flags.deadLegs ?? file.deadLegs ?? DEAD_LEGS_DEFAULT,
     stateDir: file.stateDir ?? STATE_DIR,

@@ -29,6 +29,8 @@ export interface DaemonConfig {
   readonly resyncRateMax?: number;
   /** The most bytes of a mirror with direct writes that may be hot. Absent or 0: none. */
   readonly hotBytesMax?: number;
+  /** Labelled legs are made equal before a region's first write, even if they looked blank. Absent: false. */
+  readonly assumeUsedDisks?: boolean;
   /** Only clusterd uses this. */
   readonly cluster: ClusterConfig;
   /**
@@ -142,6 +144,7 @@ export const FileSchema = z.strictObject({
     .min(0)
     .max(2 ** 40)
     .optional(),
+  assumeUsedDisks: z.boolean().optional(),
   cluster: z
     .strictObject({
       reload: z.enum(CLUSTER_RELOAD_CHOICES).optional(),

@@ -58,6 +58,8 @@ export interface LabelledStoreInit {
   readonly findLine: () => Promise<string | null>;
   readonly tableOf: TableOf;
   readonly logger?: Logger | undefined;
+  /** See `DaemonConfig.assumeUsedDisks`. */
+  readonly assumeUsedDisks?: boolean | undefined;
   /** Default: this machine's disks. */
   readonly disks?: LabelledDisks;
 }
@@ -105,6 +107,7 @@ class LabelledMirror implements LabelledLegs {
     });
     this.copies = new LogCopies({
       ...access,
+      assumesUsed: init.assumeUsedDisks === true,
       findLabels: async () => (this.#isShared ? (this.#finder.findLabels?.().catch(() => []) ?? []) : []),
       // The other legs of a table may be on their way back, with an old log that calls them complete.
       mayBeOutdated: () => this.hasLostState && this.#lacksFirstLeg,

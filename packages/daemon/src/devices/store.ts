@@ -24,6 +24,8 @@ export interface OpenStoreOptions {
   readonly onBlind?: (error: unknown) => void;
   /** The table says `labelled` or `log_copies`. */
   readonly anchorOf?: AnchorKind | undefined;
+  /** See `DaemonConfig.assumeUsedDisks`. */
+  readonly assumeUsedDisks?: boolean | undefined;
   /** Logs what happens to the copies of the log. */
   readonly logger?: Logger;
 }
@@ -53,7 +55,7 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
 
 async function openAnchor(
   anchor: string,
-  { anchorOf: kind, onBlind, logger }: OpenStoreOptions,
+  { anchorOf: kind, onBlind, assumeUsedDisks, logger }: OpenStoreOptions,
 ): Promise<OpenedStore> {
   const attribute = async (name: string): Promise<string> =>
     (isNumber(anchor)
@@ -81,7 +83,7 @@ async function openAnchor(
       `${anchor} is no anchor of ${kind === 'labelled' ? 'a labelled mirror' : 'log devices'}: dmlogctl up makes those`,
     );
   return openLabelledStore({
-    ...{ ...common(), mirror },
+    ...{ ...common(), mirror, assumeUsedDisks },
     findLine: async () => (await findMirror(logUuidOf(mirror), anchor))?.lines[0] ?? null,
   });
 }

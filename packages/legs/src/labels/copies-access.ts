@@ -11,6 +11,8 @@ export interface CopiesAccess extends WitnessAccess {
   findLabels?(): Promise<readonly Label[]>;
   /** The disks of `openLegs` may all be outdated. Unless an epoch is known, a witness has to show that they are not. */
   mayBeOutdated?(): boolean;
+  /** Every leg may hold other data, even if it looked blank when it was labelled. */
+  readonly assumesUsed?: boolean;
   /** Random, and hexadecimal. */
   newTag(): string;
   /** Reads a copy. Default: as a leg has it. */

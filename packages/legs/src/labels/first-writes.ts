@@ -1,5 +1,6 @@
 import type { RecordedLeg } from '@dmlog/log';
 import { SECTOR_BYTES } from '@dmlog/protocol';
+import type { CopiesAccess } from './copies-access.js';
 import { type Piece, writePieces } from './copy-content.js';
 import { type Allocate, allEnded, type LabelledDisk } from './labelled-disk.js';
 import type { Layout } from './layout.js';
@@ -18,12 +19,15 @@ type OnEach = (legs: readonly LabelledDisk[], work: (leg: LabelledDisk) => Promi
  * harm (rule: labels wait for fencing).
  */
 export class FirstWrites {
+  /** Whether the leg may hold other data. */
+  readonly isUsed: (leg: LabelledDisk) => boolean;
   readonly #allocate: Allocate;
   /** Zeros, unless the mirror is clustered. */
   #buffer: Uint8Array | null = null;
 
-  constructor(allocate: Allocate) {
+  constructor({ allocate, assumesUsed = false }: CopiesAccess) {
     this.#allocate = allocate;
+    this.isUsed = ({ label }) => assumesUsed || label.hasOldData;
   }
 
   async prepare(
@@ -32,7 +36,7 @@ export class FirstWrites {
     complete: readonly RecordedLeg[],
     onEach: OnEach,
   ): Promise<void> {
-    const used = legs.filter(({ label }) => label.hasOldData);
+    const used = legs.filter(this.isUsed);
     const label = used[0]?.label;
     if (label === undefined || (label.isClustered && legs.length === 1)) return;
     const perBatch = Math.ceil(BATCH_BYTES / (label.regionSectors * SECTOR_BYTES));
@@ -42,7 +46,7 @@ export class FirstWrites {
       .sort((a, b) => Number(a.label.hasOldData) - Number(b.label.hasOldData));
     for (let at = 0; at < regions.length; at += perBatch) {
       const pieces = this.#piecesOf(regions.slice(at, at + perBatch), label);
-      const targets = label.isClustered ? await readSource(pieces, sources, legs) : used;
+      const targets = label.isClustered ? await readSource(pieces, sources, legs, used) : used;
       await onEach(targets, ({ disk }) => writePieces(disk, pieces));
     }
   }
@@ -69,6 +73,7 @@ async function readSource(
   pieces: readonly Piece[],
   sources: readonly LabelledDisk[],
   legs: readonly LabelledDisk[],
+  used: readonly LabelledDisk[],
 ): Promise<LabelledDisk[]> {
   for (const source of sources) {
     const isRead = await allEnded(
@@ -77,8 +82,7 @@ async function readSource(
       () => true,
       () => false,
     );
-    if (isRead)
-      return legs.filter((leg) => leg !== source && (source.label.hasOldData || leg.label.hasOldData));
+    if (isRead) return (used.includes(source) ? legs : used).filter((leg) => leg !== source);
   }
   return [];
 }

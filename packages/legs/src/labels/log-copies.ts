@@ -87,7 +87,7 @@ export class LogCopies {
   constructor(access: CopiesAccess, known: Label | null = null) {
     this.#access = access;
     this.#known = known;
-    this.#firstWrites = new FirstWrites(access.allocate);
+    this.#firstWrites = new FirstWrites(access);
     this.#witnesses = new Witnesses(access);
   }
 
@@ -361,7 +361,7 @@ export class LogCopies {
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
     if (runs[0] === 0) await updateWanted(session, this.#access);
     // First: a region that any copy calls written is never made equal again, whatever ends this write.
-    if (fresh.length > 0 && session.copies.some(({ label }) => label.hasOldData))
+    if (fresh.length > 0 && session.copies.some(this.#firstWrites.isUsed))
       await this.#firstWrites.prepare(fresh, session.copies, sourcesOf(session), (copies, work) =>
         onEach(
           session,

@@ -16,13 +16,12 @@ import {
 } from '@dmlog/legs/internal';
 import type { ProbedDevice } from '../devices/block-device.js';
 import { newId, newTag } from './disks.js';
+import { SAMPLE_BYTES, samplePositions } from './samples.js';
 
 const MIB = 1 << 20;
 export const WITNESS_BYTES_MIN = MIB;
 /** blkid reads no further into a device. */
 const PROBED_BYTES = 5 * MIB;
-const SAMPLES = 64;
-const SAMPLE_BYTES = 65_536;
 
 type Disk = Pick<ProbedDevice, 'number' | 'sizeBytes' | 'sectorBytes'>;
 type Span = readonly [from: number, to: number];
@@ -69,8 +68,7 @@ export function wipeDisk(device: Disk, label: Label): Promise<boolean> {
           Buffer.compare(buffer.subarray(0, COPY_BLOCK_BYTES), protectionOf(sectorsOf(device))) !== 0;
         await disk.write(zeros.subarray(0, length), at);
       }
-    for (let i = 0; i < SAMPLES && !hasData; i++)
-      hasData = !(await isZeros(wholeBlocks(((sizeBytes - SAMPLE_BYTES) / SAMPLES) * i), SAMPLE_BYTES));
+    for (const at of samplePositions(sizeBytes)) hasData ||= !(await isZeros(at, SAMPLE_BYTES));
     return hasData;
   });
 }
