@@ -456,10 +456,11 @@ export class DiskLog extends CoreLog {
    * and nothing is written.
    */
   imageRefused(errno: number, effects: Effects): void {
+    // A live log holds only repetitions, which may end a reconnect (rule: silence, not a wrong answer).
+    this.#waitResume.answer(this.state === 'live' ? 0 : errno, effects.late);
     this.#core.doubts.refused = true;
     this.#core.doubts.deviceStatus = 'D';
     this.becomeLive();
-    this.#waitResume.answer(errno, effects.late);
   }
 
   /** The write of `runs` has ended. `errno` 0: it is on stable media. Else its blocks' content is unknown. */

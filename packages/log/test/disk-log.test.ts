@@ -596,6 +596,16 @@ describe('RESUME', () => {
     host.endWrite(5);
     expect([first.errno, repeated.errno]).toEqual([5, 0]);
   });
+
+  it('does not fail as a repetition if the table is refused during its write', () => {
+    const host = new TestHost(NOSYNC);
+    const effects = new Effects();
+    host.auto = false;
+    host.later(R.RESUME);
+    host.later(R.RESUME);
+    (host.log as DiskLog).imageRefused(5, effects);
+    expect([effects.late.count, effects.late.errno[0]]).toEqual([1, 0]);
+  });
 });
 
 describe('a log that the kernel reconnects to after its daemon died', () => {
