@@ -1,5 +1,7 @@
 import { beforeAll, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
+import { startSingled } from '../src/singled.js';
+import { withoutReloads } from './labelled-rig.js';
 import { type Disks, Rig, SLOW } from './legs-rig.js';
 import { startLoad } from './resync-load.js';
 import { useLab } from './support.js';
@@ -23,6 +25,31 @@ it.for(['disk', 'core'] as const)('writes go on with the first leg: %s log', asy
   await rig.failWrites('b');
   await rig.becomes(/^a m-missing/);
   await endLoad();
+  await rig.heal('b');
+  await rig.becomes('a b in sync');
+  await machine.dmRemove('m');
+  expect(legsEqual(disks.a, disks.b)).toBe(true);
+});
+
+it('writes go on if a core log loses its state while the kernel holds a write and an fsync', async () => {
+  const { machine } = rig;
+  await rig.singled.set({ resyncRateMax: 65_536 });
+  await machine.dmCreate('m', rig.table('a', 'b').replace(/4 LVM-m disk \S+ 1024/, '3 lost core 1024'));
+  const status = async () => (await machine.run('dmsetup status --noflush m')).stdout;
+  await expect.poll(status, SLOW).not.toContain(' 0/64 ');
+  const held: Promise<unknown>[] = [];
+  await withoutReloads(machine, async () => {
+    await rig.failWrites('b');
+    held.push(machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 oflag=direct'));
+    held.push(machine.run('sync /dev/mapper/m'));
+    await expect.poll(status, SLOW).toMatch(/ \d\/64 1 A[DF] /);
+    await rig.singled.stop('SIGKILL');
+    await machine.run('rm -r /run/dmlog/state');
+    rig.singled = await startSingled(machine);
+    // The kernel's worker asks for a region to copy before it serves this read.
+    await machine.run('dd if=/dev/mapper/m of=/dev/null bs=4k count=1 skip=8000 iflag=direct');
+  });
+  await Promise.all(held);
   await rig.heal('b');
   await rig.becomes('a b in sync');
   await machine.dmRemove('m');

@@ -281,7 +281,8 @@ export class ServedLog implements Served, IoTable {
 
   /** This table may have met a failure that only the lost state knew (rule: no resync after a failure). */
   get #awaitsReload(): boolean {
-    return this.#guards.reconnect !== null && this.#failover !== null && this.wantsReload;
+    const { log } = this;
+    return this.#guards.drain !== null && log instanceof CoreLog && log.hasLostState && log.state === 'live';
   }
 
   get recordedLegs(): RecordedLegs | null {
