@@ -2,6 +2,9 @@ import { withTimeout } from '@dmlog/base';
 import { Errno } from '@dmlog/protocol';
 import type { LateAnswers } from '../requests/served.js';
 
+/** A lost reply delays `dmsetup status` by 15 s. The kernel swaps no table meanwhile, so giving up gains no time. */
+export const STATUS_MS_MAX = 35_000;
+
 interface EndingTable<Found> extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   /** False: this table ends without a check. */
   readonly isDue: () => boolean;

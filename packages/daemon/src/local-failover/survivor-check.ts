@@ -1,16 +1,16 @@
 import { withTimeout } from '@dmlog/base';
-import type { Dmsetup } from '@dmlog/device-mapper';
+import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { hasAllWrites } from '@dmlog/legs/internal';
 import type { DiskLog, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import { passesFlush } from '../failover/leg-probe.js';
 import type { LegSearch } from '../failover/leg-search.js';
 import { deviceOf, readLegHealth } from '../failover/tables.js';
-import { EndCheck } from '../leg-health/end-check.js';
+import { EndCheck, STATUS_MS_MAX } from '../leg-health/end-check.js';
 import type { LateAnswers } from '../requests/served.js';
 
-/** After this time the check has no finding. */
-const CHECK_MS_MAX = 1000;
+/** If the legs are not flushed by this time, the check has no finding. */
+const FLUSH_MS_MAX = 1000;
 
 /** Both must work while the mirror is being suspended. */
 export interface SurvivorProbe {
@@ -74,8 +74,8 @@ export class SurvivorCheck {
       reply: init.reply,
       whenServed: init.whenServed,
       isDue: () => init.isChecked() && this.#unknown !== 'all' && this.#complete.length >= 2,
-      check: () => this.#findAlive(this.#complete),
-      msMax: CHECK_MS_MAX,
+      check: () => this.#findAlive(withTimeout(this.#flush(this.#complete), FLUSH_MS_MAX)),
+      msMax: STATUS_MS_MAX,
       otherIo: init.flushesEnded,
       record: () => {
         if (init.isChecked()) this.update();
@@ -126,7 +126,7 @@ export class SurvivorCheck {
 
   /** Whether these legs pass the check now. The table must be at its POSTSUSPEND. Never rejects. */
   async areAlive(legs: readonly RecordedLeg[]): Promise<boolean> {
-    const found = await this.#findAlive(legs);
+    const found = await this.#findAlive(this.#flush(legs));
     return found?.hasLetters === true && legs.every((leg) => found.alive.includes(leg.deviceNumber ?? ''));
   }
 
@@ -184,8 +184,8 @@ export class SurvivorCheck {
     }
   }
 
-  /** Undefined: dmsetup has failed. Never rejects. */
-  async #findAlive(complete: readonly RecordedLeg[]): Promise<Finding | undefined> {
+  /** Flushes the legs, and finds the mirror's device. */
+  async #flush(complete: readonly RecordedLeg[]): Promise<LiveDevice | null> {
     const { uuid, disk, probe, checkHotWrites, recordUnflushed } = this.#init;
     const flushed: string[] = [];
     this.#flushed = flushed;
@@ -196,10 +196,18 @@ export class SurvivorCheck {
     };
     const finding = Promise.resolve(checkHotWrites()).then(() => deviceOf(probe.ask, uuid));
     // A pulled first leg must be found even if these commands fail, or are late.
-    await withTimeout(finding, CHECK_MS_MAX / 2).catch(() => {});
+    await withTimeout(finding, FLUSH_MS_MAX / 2).catch(() => {});
     await Promise.all(complete.map(flush));
+    return finding;
+  }
+
+  /** Undefined: dmsetup has failed, or the flush is late. Never rejects. */
+  async #findAlive(flushing: Promise<LiveDevice | null | undefined>): Promise<Finding | undefined> {
+    const { uuid, probe } = this.#init;
+    const flushed = this.#flushed;
     try {
-      const device = await finding;
+      const device = await flushing;
+      if (device === undefined) return undefined;
       if (device === null) return { alive: flushed, hasLetters: false };
       const seen = await readLegHealth(probe.ask, device, uuid);
       const alive = seen.flatMap(({ deviceNumber, health }) => (hasAllWrites(health) ? deviceNumber : []));

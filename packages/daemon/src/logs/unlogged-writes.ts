@@ -1,12 +1,9 @@
 import type { DiskLog } from '@dmlog/log';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import { findLegHealth } from '../failover/tables.js';
-import { EndCheck } from '../leg-health/end-check.js';
+import { EndCheck, STATUS_MS_MAX } from '../leg-health/end-check.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { LateAnswers } from '../requests/served.js';
-
-/** A lost reply delays the letters by 15 s. Giving up makes all regions count as written for good. */
-const CHECK_MS_MAX = 35_000;
 
 export interface TableWithoutState extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   readonly uuid: string;
@@ -31,7 +28,7 @@ export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boole
       if (isDue() && check.result?.found !== true) disk.doubtMarks();
       return null;
     },
-    msMax: CHECK_MS_MAX,
+    msMax: STATUS_MS_MAX,
     reply,
     whenServed,
   });

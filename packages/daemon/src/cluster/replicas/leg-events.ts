@@ -5,13 +5,11 @@ import { isSyncEventDue, judgeEvents, legFailure, takeLegFailure } from '../../d
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
 import { CountGuard } from '../../leg-health/count-guard.js';
 import { DelayedEventCheck } from '../../leg-health/delayed-event-check.js';
-import { EndCheck } from '../../leg-health/end-check.js';
+import { EndCheck, STATUS_MS_MAX } from '../../leg-health/end-check.js';
 import { EventPoll, type LegCheck } from '../../leg-health/event-poll.js';
 import type { LateAnswers } from '../../requests/served.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
-
-const LETTERS_MS_MAX = 5000;
 
 interface LegEventsInit {
   readonly log: ClusteredLog;
@@ -64,7 +62,7 @@ export class LegEvents {
       // A halt reads the letters itself.
       isDue: () => log.state === 'live' && host.coordinator?.isOn === true && !host.coordinator.isHalted,
       check: async () => host.coordinator?.readLastLetters(),
-      msMax: LETTERS_MS_MAX,
+      msMax: STATUS_MS_MAX,
     });
   }
 
