@@ -155,7 +155,10 @@ async function judgeReconnect(
   // The first start was interrupted. Without a record no leg could ever be dropped.
   const isBlank = judgeHeader(readHeader(image)).kind === 'blank';
   if (isBlank && subject !== null && (await hasFailover())) return withoutPulled(subject, coordinator);
-  return distrustReason(image, parameters, subject) === null ? null : subject;
+  if (subject === null || distrustReason(image, parameters, subject) === null) return null;
+  // An earlier daemon may have begun the log without a pulled disk, and ended before it replaced this table.
+  const named = (await hasFailover()) ? await withoutPulled(subject, coordinator) : null;
+  return named !== null && distrustReason(image, parameters, named) === null ? null : subject;
 }
 
 /** The founder would overwrite the record, and forget stale legs and the length. LVM repairs its own logs. */
