@@ -286,6 +286,20 @@ export const UNWOKEN_KERNELS = change(IDLE_KERNEL, 'return isUnclaimed &&', 'ret
 /** A clustered table begins before its device's events are counted. */
 export const EARLY_COUNT = change('daemon/src/cluster/replicas/leg-events.ts', 'this.#early ??= [];', '');
 
+/** The kernel copies after a lost state, unless the log is on a disk and has failover. */
+export const RECONNECTED_CORE_WORK = change(
+  'daemon/src/logs/served-log.ts',
+  'this.#guards.drain !== null &&',
+  'this.#guards.reconnect !== null && this.#failover !== null && this.wantsReload &&',
+);
+
+/** The check at the end of a local table does not outlast a lost reply. */
+export const SHORT_END_CHECK = change(
+  'daemon/src/local-failover/survivor-check.ts',
+  'msMax: STATUS_MS_MAX',
+  'msMax: FLUSH_MS_MAX',
+);
+
 /** A labelled table in use is refused like a start. */
 export const REFUSED_RECONNECT = change(
   'cluster/src/node/io-completions.ts',

@@ -71,7 +71,9 @@ const STORY_SEEDS = [
   9_030_124,
   9_030_965, 9_440_235,
   // A disk is pulled and the state is lost during the first start of a cluster.
-  10_030_070,
+  10_030_070, 10_540_099,
+  // The last current leg dies, and the other begins an epoch with the witness's number.
+  11_546_137,
   // The only node with the state freezes during a copy, while another joins and then founds the log.
   2_540_140,
   // The first of three legs is pulled, and the target of a rebuild fails.

@@ -5,6 +5,8 @@ import {
   FAILING_STAND_IN,
   LOADED_TABLES_KNOWN,
   type Mutation,
+  RECONNECTED_CORE_WORK,
+  SHORT_END_CHECK,
   UNCOPIED_HELD_READS,
   WITHOUT_ABSENT_NODES,
 } from '../mutate.js';
@@ -132,5 +134,33 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     name: 'all faults: the first failure of a table counts for the one before',
     seed: 10_540_001,
     on: SHARED,
+  },
+  {
+    ...RECONNECTED_CORE_WORK,
+    name: 'all faults: a core log without its state offers a region with a held write',
+    seed: 13_170_088,
+    on: 'dead log and dead legs',
+  },
+  {
+    ...SHORT_END_CHECK,
+    name: 'all faults: a lost reply at the end of a table leaves one leg complete',
+    seed: 9_540_086,
+    on: LOCAL,
+  },
+  {
+    name: 'all faults: a second reconnect records a pulled disk without a name',
+    seed: 10_541_044,
+    on: SHARED,
+    file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
+    find: 'return named !== null &&',
+    replace: 'return false &&',
+  },
+  {
+    name: 'all faults: a table that is held fails the RESUME of a reconnect',
+    seed: 11_545_832,
+    on: 'all faults and labels',
+    file: 'packages/log/src/disk-log.ts',
+    find: "this.state === 'live' ? 0 : errno",
+    replace: 'errno',
   },
 ];

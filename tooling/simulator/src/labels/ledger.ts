@@ -77,10 +77,12 @@ export class LabelLedger extends Ledger {
     return this.members.every((disk) => this.#wasLeftBehind(disk));
   }
 
-  /** A witness has an epoch that only dead legs have got. */
+  /** A witness has an epoch that only dead legs have got. A leg that was left behind may have reused its number. */
   get isWitnessAhead(): boolean {
-    const newest = Math.max(...this.members.map(({ label }) => label?.epoch ?? 0));
-    return this.#subject.witnesses().some((slots) => (labelIn(slots)?.epoch ?? 0) > newest);
+    const labels = this.members.flatMap(({ label }) => label ?? []);
+    const isAhead = (seen: Label | null): boolean =>
+      seen !== null && labels.every(({ epoch, tags }) => seen.epoch >= epoch && seen.tags[0] !== tags[0]);
+    return this.#subject.witnesses().map(labelIn).some(isAhead);
   }
 
   #look(): void {
