@@ -171,6 +171,7 @@ class Daemon implements RunningDaemon {
       logs: this.#dispatcher.logs,
       openReadAccess: () => parts.readSite ?? parts.readDevices ?? openReadDevices(config.runtimeDir),
       isPaused: () => this.#ticker.isPaused,
+      state: this.#state,
       bytesPerSecond,
       hotRegionsMax: (regionBytes) => {
         const { lazyClearRegionsMax, hotBytesMax = 0 } = settings.read();

@@ -300,6 +300,9 @@ export const SHORT_END_CHECK = change(
   'msMax: FLUSH_MS_MAX',
 );
 
+/** A daemon takes over a repair only from the order of the read path's legs. */
+export const UNKEPT_REPAIRS = change('daemon/src/read-path/read-path.ts', 'this.#repairs.keep();', '');
+
 /** A labelled table in use is refused like a start. */
 export const REFUSED_RECONNECT = change(
   'cluster/src/node/io-completions.ts',

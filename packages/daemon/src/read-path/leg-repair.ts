@@ -1,13 +1,6 @@
 import { errorText, SECTOR_BYTES, sleep } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
-import {
-  BLOCK_BYTES,
-  canRead,
-  type LegPlace,
-  piecesOf,
-  type Range,
-  unreadableOf,
-} from '@dmlog/block-device/internal';
+import { BLOCK_BYTES, type LegPlace, piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
 import type { RepairStatus } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
 import type { DirectReads, Rewrite, Served } from '../requests/served.js';
@@ -224,58 +217,4 @@ async function failsFarFrom(position: number, { leg, bytes }: Mirror, buffer: Ui
   const from = Math.floor(((position + bytes / 2) % bytes) / BLOCK_BYTES) * BLOCK_BYTES;
   const block = { from, length: Math.min(BLOCK_BYTES, bytes - from) };
   return (await unreadableOf(leg, [block], buffer)).length > 0;
-}
-
-/** The repairs of one mirror's legs: those under way, and what the ended ones have counted. */
-export class Repairs {
-  readonly #init: Omit<LegRepairInit, 'deviceNumber'>;
-  /** By device number, in the order of the last failures. */
-  readonly #repairs = new Map<string, LegRepair>();
-
-  /** Legs that have failed a read, and may not be complete now. */
-  readonly #due = new Set<string>();
-
-  constructor(init: Omit<LegRepairInit, 'deviceNumber'>) {
-    this.#init = init;
-  }
-
-  /** The numbers of the legs under repair. The last has failed a read most recently. */
-  get legs(): string[] {
-    return [...this.#repairs].flatMap(([number, { isRunning }]) => (isRunning ? number : []));
-  }
-
-  get status(): RepairStatus[] {
-    return [...this.#repairs.values()].map(({ status }) => status);
-  }
-
-  /** The leg has failed a read. */
-  begin(deviceNumber: string): void {
-    const repair = this.#repairs.get(deviceNumber) ?? new LegRepair({ ...this.#init, deviceNumber });
-    this.#repairs.delete(deviceNumber);
-    this.#repairs.set(deviceNumber, repair);
-    repair.begin();
-  }
-
-  /** Collects the legs that have failed a read through this table of the mirror. */
-  collectUnread({ reads }: Served): void {
-    for (const leg of reads?.takeUnreadLegs() ?? []) this.#due.add(leg);
-  }
-
-  /** See {@link beginDue}. A leg that was only out of reach is not worth a search. Never rejects. */
-  async beginLater({ device, offsetSectors }: { device: string; offsetSectors: number }): Promise<void> {
-    if (await canRead(device, offsetSectors).catch(() => false)) this.#due.add(device);
-  }
-
-  /**
-   * A leg that failed a read is resynced first. Its search begins when it is one of several `complete` legs
-   * again.
-   */
-  beginDue(complete: readonly LegPlace[]): void {
-    if (complete.length < 2) return;
-    for (const { deviceNumber } of complete) if (this.#due.delete(deviceNumber)) this.begin(deviceNumber);
-  }
-
-  close(): void {
-    for (const repair of this.#repairs.values()) repair.close();
-  }
 }

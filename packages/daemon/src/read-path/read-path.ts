@@ -7,10 +7,11 @@ import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
 import { HotPath, type HotPathInit } from '../hot-extents/hot-path.js';
 import type { LateReply, Served } from '../requests/served.js';
-import { Repairs } from './leg-repair.js';
+import { type RuntimeState, sharedRecord } from '../state/runtime-state.js';
 import { followMirror } from './outer-device.js';
 import { CLOSED, demotedIn, hasLegs, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
 import type { ReadDevices } from './read-devices.js';
+import { Repairs } from './repairs.js';
 
 const EAGER_POLLS = 250;
 /** A table that the kernel has refused, as when it names a pulled disk, is loaded again after this time. */
@@ -25,6 +26,7 @@ export interface ReadPathInit extends Pick<HotPathInit, 'hotRegionsMax' | 'onTic
   readonly isPaused: () => boolean;
   /** Limits the search for bad sectors. 0: no limit. */
   readonly bytesPerSecond: () => number;
+  readonly state: RuntimeState | null;
   readonly reply: LateReply;
   /** The mirror has no such table any more. */
   readonly onEnded: () => void;
@@ -70,12 +72,15 @@ export class ReadPath {
     this.#shell = init.mapper.openShell(init.uuid, 'reads');
     this.#hot = new HotPath({ ...init, onPollDue: () => this.#pollNow() });
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
-    this.#repairs = new Repairs({
-      ...init,
-      // A log is live before its RESUME is answered (rule: copy only under a table in use).
-      live: () => (this.#isMirrorSuspended ? null : (this.#live[0] ?? null)),
-      withoutRequests: (work) => this.#withoutRequests(work),
-    });
+    this.#repairs = new Repairs(
+      {
+        ...init,
+        // A log is live before its RESUME is answered (rule: copy only under a table in use).
+        live: () => (this.#isMirrorSuspended ? null : (this.#live[0] ?? null)),
+        withoutRequests: (work) => this.#withoutRequests(work),
+      },
+      sharedRecord(init.state, init.uuid, 'repairs'),
+    );
     // The first poll waits, because a restored clustered log knows its legs only when it has joined its
     // group.
     this.#pollIn(POLL_MS.progress);
@@ -207,6 +212,7 @@ export class ReadPath {
     const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => mapper.inspect(key)));
     const sample = await this.#hot.sample({ reads, writes });
     if (this.#isClosed || isPaused()) return POLL_MS.step;
+    this.#repairs.keep();
     this.#isMirrorSuspended = writes?.isSuspended !== false;
     const path = pathOf(reads, writes);
     // An earlier daemon's command may yet resume a suspended device. An indirect path it can only suspend.
@@ -228,7 +234,10 @@ export class ReadPath {
     }
     this.#lastProblem = '';
     const hotMs = this.#hot.advance(sample, { reads, writes }, this.#hotObstacle(writes));
-    if (tables().length === 0) onEnded();
+    if (tables().length === 0) {
+      this.#repairs.discard();
+      onEnded();
+    }
     if (reads !== null && writes !== null && wanted.path !== 'closed') {
       if (sample.routes === null || this.#hot.isSettled) this.#updateOuter(reads, writes, sample.routes);
       if (wanted.path === 'direct') {
@@ -252,7 +261,7 @@ export class ReadPath {
     if (isChanging || this.#whenNotDirect.length > 0 || this.#hot.needsLetters) return CLOSED;
     const verdicts = this.#live.flatMap((served) => served.reads?.verdict() ?? []);
     const [verdict] = verdicts;
-    // The order of the legs is all that the previous daemon has left of its repairs.
+    // The order of the legs is all that an older daemon, or a lost state, leaves of the repairs.
     if (this.#events === null && this.#path === 'direct' && reads !== null && verdict?.kind === 'legs')
       for (const leg of demotedIn(reads, verdict.legs)) this.#repairs.begin(leg);
     for (const served of this.#live) this.#repairs.collectUnread(served);

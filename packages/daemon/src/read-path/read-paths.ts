@@ -9,7 +9,7 @@ import { ReadPath, type ReadPathInit } from './read-path.js';
 export interface ReadPathsInit
   extends Pick<
     ReadPathInit,
-    'isPaused' | 'bytesPerSecond' | 'hotRegionsMax' | 'onTickNeeded' | 'reply' | 'logger'
+    'isPaused' | 'bytesPerSecond' | 'hotRegionsMax' | 'onTickNeeded' | 'state' | 'reply' | 'logger'
   > {
   readonly logs: LogRegistry<Served>;
   /** Called when the first mirror needs it. */

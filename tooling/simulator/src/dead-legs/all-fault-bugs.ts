@@ -8,6 +8,7 @@ import {
   RECONNECTED_CORE_WORK,
   SHORT_END_CHECK,
   UNCOPIED_HELD_READS,
+  UNKEPT_REPAIRS,
   WITHOUT_ABSENT_NODES,
 } from '../mutate.js';
 
@@ -140,6 +141,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     name: 'all faults: a core log without its state offers a region with a held write',
     seed: 13_170_088,
     on: 'dead log and dead legs',
+  },
+  {
+    ...UNKEPT_REPAIRS,
+    name: 'all faults: a hand-over forgets the repair of a leg that is no longer first',
+    seed: 12_161_050,
+    on: 'all faults and shared labels',
   },
   {
     ...SHORT_END_CHECK,
