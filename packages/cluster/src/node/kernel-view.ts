@@ -135,7 +135,7 @@ export class KernelView {
     recovery.prefer(region);
     if (recovery.handedOut >= 0 || state.leased.get(region)) return true;
     // Only a suspend cannot wait for the end of a hold.
-    if (recovery.isHeld && !this.#timeouts.hasStopped) return true;
+    if (recovery.isHeld && !this.#timeouts.mayHaveStopped) return true;
     const overdue = this.#timeouts.overdueEntries(state, nodeId, region, nowMs);
     if (overdue.length > 0) submit(overdue);
     return true;

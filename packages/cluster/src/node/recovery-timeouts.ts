@@ -39,6 +39,11 @@ export class RecoveryTimeouts {
     return this.#stopped;
   }
 
+  /** PRESUSPEND may have found no daemon, or its state was lost. Such a kernel no longer asks for work in each round. */
+  get mayHaveStopped(): boolean {
+    return this.#stopped || !this.hasAskedForWork;
+  }
+
   /** A write is waiting, so ticks are needed for its timeout. */
   get isWriteWaiting(): boolean {
     return this.#idleSinceMs >= 0;
@@ -91,8 +96,7 @@ export class RecoveryTimeouts {
 
   /** The kernel is being suspended, and one of its writes has waited for `IDLE_MS_MAX`. */
   hasSuspendTimedOut(nowMs: number): boolean {
-    // PRESUSPEND may have found no daemon. Such a kernel no longer asks for work in each round.
-    if (!this.#stopped && this.hasAskedForWork) return false;
+    if (!this.mayHaveStopped) return false;
     if (this.#idleSinceMs < 0) this.#idleSinceMs = nowMs;
     return nowMs >= this.#idleSinceMs + IDLE_MS_MAX;
   }

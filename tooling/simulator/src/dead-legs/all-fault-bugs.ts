@@ -149,6 +149,14 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     on: 'all faults and shared labels',
   },
   {
+    name: 'all faults: a suspend whose start was missed waits for a held resync',
+    seed: 12_518_021,
+    on: 'all faults and shared labels',
+    file: 'packages/cluster/src/node/kernel-view.ts',
+    find: 'mayHaveStopped',
+    replace: 'hasStopped',
+  },
+  {
     ...SHORT_END_CHECK,
     name: 'all faults: a lost reply at the end of a table leaves one leg complete',
     seed: 9_540_086,
