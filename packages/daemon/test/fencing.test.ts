@@ -5,12 +5,12 @@ import { Presence } from '@dmlog/cluster/internal';
 import { fencingTroubles } from '@dmlog/control/internal';
 import { RequestType } from '@dmlog/protocol';
 import pino from 'pino';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { ReplicaControls } from '../../cluster/src/node/replica-controls.js';
 import type { DaemonAdmin } from '../src/admin/daemon-admin.js';
 import { operatorMethods } from '../src/admin/methods.js';
-import { type ConfirmFenced, confirmationOf } from '../src/cluster/fencing/fencing.js';
+import { type ConfirmFenced, confirmationOf, Fencing } from '../src/cluster/fencing/fencing.js';
 import { FenceGate } from '../src/cluster/fencing/gate.js';
 import { Losses } from '../src/cluster/fencing/losses.js';
 import { parseConfig } from '../src/config/load.js';
@@ -236,4 +236,22 @@ it('a fence command gets node and time, and confirms by its exit code', async ()
 
 it.each(['fencing = "command"', 'fenceCommand = "/bin/true"'])('%s alone is refused', (line) => {
   expect(() => parseConfig(`[cluster]\n${line}`, 'clusterd.toml')).toThrow('set both, or neither');
+});
+
+it.for([
+  { isReturning: false, fencesBeforeStart: false, isDirty: false, unfenced: [] },
+  { isReturning: false, fencesBeforeStart: false, isDirty: true, unfenced: [2] },
+  { isReturning: false, fencesBeforeStart: true, isDirty: true, unfenced: [] },
+  { isReturning: true, fencesBeforeStart: true, isDirty: false, unfenced: [2] },
+])('a founder waits for the fencing of absent nodes: %o', async (row) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const { isReturning, fencesBeforeStart, isDirty, unfenced } = row;
+  const member = { phase: 'founding', ring: { seq: 8 }, ringNodes: [1] };
+  const replica = { controls: new ReplicaControls(), member, isReturning } as unknown as Replica;
+  const nodes = { listNodes: async () => [1, 2], fencesBeforeStart };
+  const fencing = new Fencing(null, nodes, null, pino({ level: 'silent' }));
+  const gate = fencing.gateOf({ uuid: 'm', replica, wake() {}, hurryReload() {} });
+  await Promise.all([gate.loseAbsentNodes(isDirty), vi.advanceTimersByTimeAsync(11_000)]);
+  expect(gate.unfenced).toEqual(unfenced);
 });

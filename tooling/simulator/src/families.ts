@@ -33,6 +33,9 @@ export const isInBand = (seed: number, after: number, last: number): boolean =>
 /** In these seeds of each family, retired excuses do not hold, and with failover the kernel's events come late. */
 export const isHarsh = (seed: number): boolean => isInBand(seed, 440_000, 500_000);
 
+/** clusterd can read corosync's nodelist, as the real one always can. Other seeds keep their course without it. */
+export const listsNodes = (seed: number): boolean => isHarsh(seed) || isInBand(seed, 544_000, 550_000);
+
 /** Seed `n` of the first family, and the seeds that go with it: each other family plays a quarter as many. */
 export function seedsOfRound(n: number): number[] {
   const others = n % 4 === 0 && familyOf(n) === 'logs' ? Object.values(FAMILIES).slice(1) : [];

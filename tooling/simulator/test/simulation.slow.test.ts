@@ -74,6 +74,8 @@ const STORY_SEEDS = [
   10_030_070, 10_540_099,
   // The last current leg dies, and the other begins an epoch with the witness's number.
   11_546_137,
+  // Both halves of a cluster of two found the log after a lost state.
+  12_544_605,
   // The only node with the state freezes during a copy, while another joins and then founds the log.
   2_540_140,
   // The first of three legs is pulled, and the target of a rebuild fails.

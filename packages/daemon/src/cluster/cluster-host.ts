@@ -66,9 +66,12 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
       : new Reloader(permitted(access.dmsetup ?? concurrentDmsetup), logger, nodeDevices?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   // Pacemaker starts no resource beside an unfenced node, and knows which nodes have left cleanly.
-  const listNodes = config.cluster.fencing === 'pacemaker' ? null : (access.listNodes ?? null);
+  const nodes = {
+    listNodes: access.listNodes ?? null,
+    fencesBeforeStart: config.cluster.fencing === 'pacemaker',
+  };
   const fencing =
-    (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, listNodes, state, logger);
+    (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, nodes, state, logger);
   // Requests of user processes come from no mirror, so there are no legs to manage.
   const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
   const devices = tendsLegs ? (nodeDevices ?? null) : null;

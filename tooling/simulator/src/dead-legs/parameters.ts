@@ -1,4 +1,4 @@
-import { familyOf, isHarsh, isInBand, meetsAllFaults } from '../families.js';
+import { familyOf, isHarsh, isInBand, listsNodes, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 import { FOUNDER_PARAMETERS, meetsFounders } from './founder-faults.js';
@@ -295,7 +295,7 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
     readErrorChance: !clustered && seed % 5 === 0 ? 0.3 : 0,
     meetsResyncs: seed % 2 === 1,
     eventLagMsMax: eventLagOf(seed),
-    listsNodes: isHarsh(seed),
+    listsNodes: listsNodes(seed),
     hasStackedLegs: !clustered && seed % 8 === 0,
     ...(failsTargets(seed) && TARGET_PARAMETERS),
     ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),

@@ -12,7 +12,7 @@ import {
   meetsGrowth,
 } from '../dead-legs/parameters.js';
 import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from '../dead-legs/target-faults.js';
-import { familyOf, isHarsh, meetsAllFaults } from '../families.js';
+import { familyOf, listsNodes, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
@@ -141,7 +141,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
     waitsForHeat,
     eventLagMsMax: eventLagOf(seed),
-    listsNodes: isHarsh(seed),
+    listsNodes: listsNodes(seed),
     losesStateAlone: !losesStates(seed) && !meetsDrops(seed) && !losesAllStates(seed),
     shares: random.pick([
       { reads: 0.4, fsyncs: 0.3 },

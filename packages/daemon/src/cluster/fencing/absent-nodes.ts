@@ -8,6 +8,13 @@ const JOIN_MS_MAX = 10_000;
 /** Lists all nodes of corosync's configuration, running or not. */
 export type ListNodes = () => Promise<readonly number[]>;
 
+export interface ClusterNodes {
+  /** Null: they cannot be listed. */
+  readonly listNodes: ListNodes | null;
+  /** A cluster manager fences absent nodes before it starts a mirror. */
+  readonly fencesBeforeStart?: boolean;
+}
+
 /**
  * The configured nodes that stay outside the ring while this node founds the log. Empty if another node founds it
  * meanwhile. Never rejects.

@@ -3,7 +3,7 @@ import { ShellPool } from '@dmlog/device-mapper/internal';
 import type { Logger } from '../../base/logging.js';
 import type { ClusterConfig } from '../../config/schema.js';
 import { type RuntimeState, sharedRecord } from '../../state/runtime-state.js';
-import type { ListNodes } from './absent-nodes.js';
+import type { ClusterNodes } from './absent-nodes.js';
 import { FenceGate, type ReplicaHandle } from './gate.js';
 import { Losses, LossList } from './losses.js';
 import { askPacemaker } from './pacemaker.js';
@@ -45,7 +45,7 @@ interface Inquiry {
 /** Finds out, for all clustered logs of a daemon, when a lost node cannot write any more. */
 export class Fencing {
   readonly #confirm: ConfirmFenced | null;
-  readonly #listNodes: ListNodes | null;
+  readonly #nodes: ClusterNodes;
   readonly #state: RuntimeState | null;
   readonly #logger: Logger;
   readonly #gates = new Set<FenceGate>();
@@ -53,15 +53,15 @@ export class Fencing {
   readonly #losses = new Map<string, Losses>();
   readonly #inquiries = new Map<number, Inquiry>();
 
-  /** `confirm` null: only an operator confirms. For `listNodes` see `FenceGateInit`. */
+  /** `confirm` null: only an operator confirms. */
   constructor(
     confirm: ConfirmFenced | null,
-    listNodes: ListNodes | null,
+    nodes: ClusterNodes,
     state: RuntimeState | null,
     logger: Logger,
   ) {
     this.#confirm = confirm;
-    this.#listNodes = listNodes;
+    this.#nodes = nodes;
     this.#state = state;
     this.#logger = logger;
   }
@@ -76,7 +76,7 @@ export class Fencing {
       host,
       losses,
       kept,
-      listNodes: this.#listNodes,
+      ...this.#nodes,
       logger: this.#logger,
       onLoss: (nodeId) => this.#inquire(nodeId),
       onClose: () => {

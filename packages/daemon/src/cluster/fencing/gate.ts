@@ -5,7 +5,7 @@ import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
-import { findAbsentNodes, type ListNodes } from './absent-nodes.js';
+import { type ClusterNodes, findAbsentNodes } from './absent-nodes.js';
 import { type Losses, LossList, type OpenLoss } from './losses.js';
 
 const HOLD = 'fencing';
@@ -23,12 +23,10 @@ export interface ReplicaHandle {
 /** A write of the image has begun before the ring, and has not ended. */
 const LateWrite = z.object({ isUnderWay: z.boolean() });
 
-interface FenceGateInit {
+interface FenceGateInit extends ClusterNodes {
   readonly host: ReplicaHandle;
   readonly losses: Losses;
   readonly kept: RuntimeRecord | null;
-  /** Null: absent nodes are fenced before a mirror starts, or cannot be listed. */
-  readonly listNodes: ListNodes | null;
   readonly logger: Logger;
   /** Called when this node learns of a loss. */
   readonly onLoss: (nodeId: number) => void;
@@ -107,11 +105,12 @@ export class FenceGate {
   }
 
   /**
-   * Call it before this node founds a log with dirty regions. Any node outside the ring may still be writing them.
-   * Never rejects.
+   * Call it before this node founds the log. A node outside the ring may still write its dirty regions. After a lost
+   * state that node may even be founding the log too, as each half of a `two_node` cluster has quorum. Never rejects.
    */
-  async loseAbsentNodes(): Promise<void> {
-    const { host, listNodes, logger } = this.#init;
+  async loseAbsentNodes(isDirty: boolean): Promise<void> {
+    const { host, listNodes, fencesBeforeStart = false, logger } = this.#init;
+    if (!host.replica.isReturning && (fencesBeforeStart || !isDirty)) return;
     if (listNodes !== null) this.#lose(await findAbsentNodes(host, listNodes, logger));
   }
 

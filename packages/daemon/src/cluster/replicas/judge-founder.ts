@@ -47,8 +47,7 @@ export function judgeFounder(founder: Founder, image: Uint8Array, logger: Logger
     return judge;
   return async (isRead, check) => {
     const subject = await (judge?.(isRead, check) ?? check());
-    if (subject?.doubt?.copies !== false && (!isRead || mayBeInUse(founder, image)))
-      await fence.loseAbsentNodes();
+    if (subject?.doubt?.copies !== false) await fence.loseAbsentNodes(!isRead || mayBeInUse(founder, image));
     return subject;
   };
 }
