@@ -303,6 +303,13 @@ export const SHORT_END_CHECK = change(
 /** A daemon takes over a repair only from the order of the read path's legs. */
 export const UNKEPT_REPAIRS = change('daemon/src/read-path/read-path.ts', 'this.#repairs.keep();', '');
 
+/** A leg without a copy of the log is reported once, and not at each first write that it misses. */
+export const SINGLE_COPY_REPORT = change(
+  'legs/src/labels/log-copies.ts',
+  'fresh.length > 0 && session.label.isClustered',
+  'false',
+);
+
 /** A labelled table in use is refused like a start. */
 export const REFUSED_RECONNECT = change(
   'cluster/src/node/io-completions.ts',

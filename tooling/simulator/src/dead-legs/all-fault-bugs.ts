@@ -7,6 +7,7 @@ import {
   type Mutation,
   RECONNECTED_CORE_WORK,
   SHORT_END_CHECK,
+  SINGLE_COPY_REPORT,
   UNCOPIED_HELD_READS,
   UNKEPT_REPAIRS,
   WITHOUT_ABSENT_NODES,
@@ -147,6 +148,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     name: 'all faults: a hand-over forgets the repair of a leg that is no longer first',
     seed: 12_161_050,
     on: 'all faults and shared labels',
+    given: SINGLE_COPY_REPORT,
   },
   {
     name: 'all faults: a suspend whose start was missed waits for a held resync',
@@ -155,6 +157,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/node/kernel-view.ts',
     find: 'mayHaveStopped',
     replace: 'hasStopped',
+  },
+  {
+    ...SINGLE_COPY_REPORT,
+    name: 'a reload forgets a leg that misses first writes',
+    seed: 8_535_864,
+    on: 'shared labels',
   },
   {
     ...SHORT_END_CHECK,

@@ -5,6 +5,7 @@ import {
   FEWER_FAULTS,
   type Mutation,
   NEVER_TENTATIVE,
+  SHORT_END_CHECK,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
   WITHOUT_ABSENT_NODES,
@@ -102,6 +103,7 @@ export const LOG_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/local-failover/equal-legs.ts',
     find: "previous.endCheck === 'unsure' &&",
     replace: 'false &&',
+    given: SHORT_END_CHECK,
   },
   {
     name: 'dead log: a founder that cannot read it keeps its mirror',

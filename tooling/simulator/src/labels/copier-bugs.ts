@@ -1,4 +1,10 @@
-import { EARLY_TESTS, type Mutation, NEVER_TENTATIVE, UNCHECKED_ENDS } from '../mutate.js';
+import {
+  EARLY_TESTS,
+  type Mutation,
+  NEVER_TENTATIVE,
+  SINGLE_COPY_REPORT,
+  UNCHECKED_ENDS,
+} from '../mutate.js';
 
 const COPIER = 'packages/daemon/src/cluster/resync/shared-copier.ts';
 const PLAN = 'packages/legs/src/cluster/copy-plan.ts';
@@ -45,7 +51,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'if (!this.isBusy) return false;',
     replace: 'return false;',
-    given: [EARLY_TESTS, NEVER_TENTATIVE, UNANNOUNCED, ...UNCHECKED_ENDS],
+    given: [SINGLE_COPY_REPORT, EARLY_TESTS, NEVER_TENTATIVE, UNANNOUNCED, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: a given-up region is read before the stale legs have it',
