@@ -68,7 +68,7 @@ export function wipeDisk(device: Disk, label: Label): Promise<boolean> {
           Buffer.compare(buffer.subarray(0, COPY_BLOCK_BYTES), protectionOf(sectorsOf(device))) !== 0;
         await disk.write(zeros.subarray(0, length), at);
       }
-    for (const at of samplePositions(sizeBytes)) hasData ||= !(await isZeros(at, SAMPLE_BYTES));
+    for (const at of samplePositions(sizeBytes)) hasData ||= !(await isZeros(wholeBlocks(at), SAMPLE_BYTES));
     return hasData;
   });
 }

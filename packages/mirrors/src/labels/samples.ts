@@ -1,5 +1,3 @@
-import { COPY_BLOCK_BYTES } from '@dmlog/legs/internal';
-
 export const SAMPLE_BYTES = 65_536;
 /** Partitions and LVM's extents begin at this offset. */
 const MIB = 1 << 20;
@@ -14,5 +12,5 @@ export function samplePositions(diskBytes: number): number[] {
   const even = Array.from({ length: EVEN_SAMPLES }, (_, i) => (last / EVEN_SAMPLES) * i);
   const near: number[] = [];
   for (let at = 8 * MIB; at + MIB <= last; at *= 2) near.push(at, at + MIB);
-  return [...even, ...near].map((at) => at - (at % COPY_BLOCK_BYTES)).sort((a, b) => a - b);
+  return [...even, ...near].sort((a, b) => a - b);
 }
