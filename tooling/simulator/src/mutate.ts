@@ -289,7 +289,7 @@ export const EARLY_COUNT = change('daemon/src/cluster/replicas/leg-events.ts', '
 /** The kernel copies after a lost state, unless the log is on a disk and has failover. */
 export const RECONNECTED_CORE_WORK = change(
   'daemon/src/logs/served-log.ts',
-  'this.#guards.drain !== null &&',
+  'hasDevices &&',
   'this.#guards.reconnect !== null && this.#failover !== null && this.wantsReload &&',
 );
 

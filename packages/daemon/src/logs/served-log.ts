@@ -282,7 +282,8 @@ export class ServedLog implements Served, IoTable {
   /** This table may have met a failure that only the lost state knew (rule: no resync after a failure). */
   get #awaitsReload(): boolean {
     const { log } = this;
-    return this.#guards.drain !== null && log instanceof CoreLog && log.hasLostState && log.state === 'live';
+    const hasDevices = this.#guards.drain !== null || this.#guards.reconnect !== null;
+    return hasDevices && log instanceof CoreLog && log.hasLostState && log.state === 'live';
   }
 
   get recordedLegs(): RecordedLegs | null {
