@@ -168,6 +168,8 @@ it('a first write without a leg never leaves its region written and clean', asyn
 
 const DATA_AT = LAYOUT.dataOffsetSectors * 512;
 const REGION_BYTES = LAYOUT.regionSectors * 512;
+/** In place of a write's position: the leg was reported as unprepared. */
+const UNPREPARED = -1;
 
 /** Legs whose data is filled with these bytes. 0 is a blank disk. `writes`: the leg and position of each write. */
 async function filledLegs(fills: readonly number[], isClustered: boolean, assumesUsed = false) {
@@ -182,7 +184,9 @@ async function filledLegs(fills: readonly number[], isClustered: boolean, assume
       };
     }),
   );
-  const copies = await newCopies(undefined, { openLegs: async () => disks, assumesUsed });
+  const onUnprepared = (legs: readonly string[]): void =>
+    void writes.push(...legs.map((leg): [string, number] => [leg[0] as string, UNPREPARED]));
+  const copies = await newCopies(undefined, { openLegs: async () => disks, assumesUsed, onUnprepared });
   await copies.beginEpoch({});
   const image = (await copies.read()).image.slice();
   return {
@@ -251,6 +255,19 @@ it.for([false, true])(
     expect(await bytesIn(2)).toEqual([1, 2]);
   },
 );
+
+it('reports a failed leg before each first mark that it misses', async () => {
+  const { disks, store } = await filledLegs([1, 2], true);
+  (disks[1] as RawDisk).write = () => Promise.reject(new Error('dead'));
+  const reportThenMark = [
+    ['b', UNPREPARED],
+    ['a', IMAGE_AT],
+  ];
+  expect((await store(0xfe)).slice(0, 2)).toEqual(reportThenMark);
+  expect(await store(0xfc)).toEqual(reportThenMark);
+  await store(0xff);
+  expect(await store(0xfe)).toEqual([['a', IMAGE_AT]]);
+});
 
 it('a cluster copies a region from the next leg if the first cannot read it, and keeps both', async () => {
   const { disks, copies, store, bytesIn } = await filledLegs([1, 2], true);

@@ -306,7 +306,7 @@ export const UNKEPT_REPAIRS = change('daemon/src/read-path/read-path.ts', 'this.
 /** A leg without a copy of the log is reported once, and not at each first write that it misses. */
 export const SINGLE_COPY_REPORT = change(
   'legs/src/labels/log-copies.ts',
-  'fresh.length > 0 && session.label.isClustered',
+  'fresh.length > 0 && session.failed.size > 0',
   'false',
 );
 

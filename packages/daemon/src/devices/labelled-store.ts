@@ -76,6 +76,7 @@ class LabelledMirror implements LabelledLegs {
   /** Kept beside the line, because answers to IN_SYNC read it. */
   afterFailedFlush: AfterFailedFlush = 'holds';
   #onFailed: LabelledLegs['onFailed'] = () => {};
+  onUnprepared: NonNullable<LabelledLegs['onUnprepared']> = () => {};
   onWriteDue: () => void = () => {};
   readonly copies: LogCopies;
   #witnessTimer: NodeJS.Timeout | undefined;
@@ -112,6 +113,7 @@ class LabelledMirror implements LabelledLegs {
       // The other legs of a table may be on their way back, with an old log that calls them complete.
       mayBeOutdated: () => this.hasLostState && this.#lacksFirstLeg,
       onFailed: (leg, error) => void this.#failed(leg, error),
+      onUnprepared: (legs) => this.onUnprepared(legs),
     });
   }
 

@@ -360,8 +360,6 @@ export class LogCopies {
     await writeCopies(session, session.content.takeDue(image, runs, count));
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
     if (runs[0] === 0) await updateWanted(session, this.#access);
-    // Such legs are not prepared, and a cluster forgets the first report at a reload that keeps them.
-    if (fresh.length > 0 && session.label.isClustered) this.#reportFailed(session);
     // First: a region that any copy calls written is never made equal again, whatever ends this write.
     if (fresh.length > 0 && session.copies.some(this.#firstWrites.isUsed))
       await this.#firstWrites.prepare(fresh, session.copies, sourcesOf(session), (copies, work) =>
@@ -371,6 +369,7 @@ export class LogCopies {
           work,
         ),
       );
+    if (fresh.length > 0 && session.failed.size > 0) this.#access.onUnprepared?.(this.failedLegs);
     await writeCopies(session, pieces);
   }
 
@@ -396,11 +395,7 @@ export class LogCopies {
       isSettled = await this.#beginAndSettle(session, joiners, change);
     }
     this.#hasBegunEpoch = true;
-    this.#reportFailed(session);
-  }
-
-  #reportFailed({ failed }: Session): void {
-    for (const [leg, error] of failed) this.#access.onFailed?.(leg, error);
+    for (const [leg, error] of session.failed) this.#access.onFailed?.(leg, error);
   }
 
   async #beginAndSettle(

@@ -227,7 +227,12 @@ export class LegCoordinator {
 
   /** Reports a leg whose failure the kernel has not seen. */
   failLeg(deviceNumber: string): void {
-    this.#follower.reporter.recordFailed([this.#table.legs.identities.get(deviceNumber) ?? []].flat());
+    this.failLegs([this.#table.legs.identities.get(deviceNumber) ?? []].flat());
+  }
+
+  /** Like {@link failLeg}, by identity. */
+  failLegs(identities: readonly string[]): void {
+    this.#follower.reporter.recordFailed(identities);
     this.#wake();
   }
 

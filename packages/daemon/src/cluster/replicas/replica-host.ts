@@ -212,7 +212,11 @@ export class ReplicaHost {
     labelled.shareEpochs?.(this.#epoch);
     labelled.onFailed = (deviceNumber) => {
       this.coordinator?.failLeg(deviceNumber);
-      // A leg without a copy of the log is not prepared for first writes, so no region may become clean.
+      this.losesWrites();
+    };
+    labelled.onUnprepared = (identities) => {
+      this.coordinator?.failLegs(identities);
+      // These legs may hold old data in the region, so it must not become clean.
       this.losesWrites();
     };
     labelled.onWriteDue = () => {
