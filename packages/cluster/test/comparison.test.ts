@@ -36,15 +36,21 @@ function returned(older: number | null = null) {
   network.run(10_000);
   const hosts = [...back, start(3)];
   network.run(10_000);
+  /** Answers the last read. */
+  const answer = (reply: (member: MemberHost['member']) => void): void => {
+    const host = hosts[(reads.at(-1) as number) - 1] as MemberHost;
+    reply(host.member);
+    host.flush();
+    network.run(10_000);
+  };
+  const readFails = (): void => answer((member) => member.cannotCompare());
   const imageShows = (dirty: number): void => {
     const clean = new RegionBitmap(REGIONS);
     clean.fill(true);
     clean.clear(dirty);
-    back[0].member.compared(clean);
-    back[0].flush();
-    network.run(10_000);
+    answer((member) => member.compared(clean));
   };
-  return { network, hosts, reads, start, imageShows };
+  return { network, hosts, reads, start, imageShows, readFails };
 }
 
 const doubtsOf = ({ state }: MemberHost): number[] =>
@@ -66,6 +72,14 @@ it('the image is read again after the members have changed', () => {
   expect(reads).toEqual([1, 1]);
   imageShows(6);
   expect(all.map(doubtsOf)).toEqual(Array(4).fill([6, 7]));
+});
+
+it.each([1, 2, 3, 40])('members take turns, and the read after %i failed ones counts for all', (failures) => {
+  const { hosts, reads, imageShows, readFails } = returned();
+  for (let i = 0; i < failures; i++) readFails();
+  expect(reads).toEqual(Array.from({ length: failures + 1 }, (_, i) => (i % 3) + 1));
+  imageShows(5);
+  expect(hosts.map(doubtsOf)).toEqual(Array(3).fill([5, 7]));
 });
 
 it.each([1, 2, 3])('all regions are in doubt if the daemon of node %i is older', (older) => {

@@ -56,6 +56,8 @@ const hello: Hello = {
   wasOut: true,
   canCompare: true,
   takesWritten: true,
+  takesTurns: true,
+  hasOddTurns: true,
 };
 
 describe('messages', () => {

@@ -310,6 +310,13 @@ export const SINGLE_COPY_REPORT = change(
   'false',
 );
 
+/** Only the lowest node with the chosen state reads the image, as beside an older daemon. */
+export const WITHOUT_TURNS = change(
+  'cluster/src/membership/agreement.ts',
+  'takesTurns: true',
+  'takesTurns: false',
+);
+
 /** A labelled table in use is refused like a start. */
 export const REFUSED_RECONNECT = change(
   'cluster/src/node/io-completions.ts',

@@ -44,7 +44,7 @@ export const parametersOf = ({ regionCount, syncMode }: PlainImageInit): LogPara
 
 /** After a failed read or write, the next attempt comes this much later. */
 const RETRY_MS = 1000;
-/** Without the image all regions are in doubt, and a labelled mirror takes them for written for good. */
+/** In one member's turn. Without the image a labelled mirror would take all regions for written, for good. */
 const COMPARE_RETRIES = 8;
 
 /**
@@ -59,6 +59,8 @@ export const LATE_WRITE_MS_MAX = 64_000;
 export interface ImageReadResult {
   readonly found?: RegionBitmap | null;
   readonly untouched?: RegionBitmap;
+  /** In place of `untouched`: another member has to compare. */
+  readonly isUncompared?: true;
   readonly refusal?: string;
   readonly entries?: Entry[];
   readonly problem?: string;
@@ -245,7 +247,7 @@ export class ImageWriter {
   /** Reads the image to learn what other nodes have written without this member. */
   compare(effects: ClusterEffects): void {
     this.mistrust();
-    this.#compareRetries = this.#init.parameters.labelled === true ? COMPARE_RETRIES : 0;
+    this.#compareRetries = COMPARE_RETRIES;
     this.#dueRead = 'comparing';
     this.#read('comparing', effects);
   }
@@ -431,7 +433,9 @@ export class ImageWriter {
   }
 
   #compared(image: Uint8Array | null, subject: ImageSubject | null): ImageReadResult {
-    if (image !== null || this.#compareRetries-- === 0) return { untouched: this.#cleanIn(image, subject) };
+    if (image !== null || this.#init.parameters.labelled !== true)
+      return { untouched: this.#cleanIn(image, subject) };
+    if (this.#compareRetries-- === 0) return { isUncompared: true };
     this.#dueRead = 'comparing';
     this.#retryAtMs = this.#nowMs + RETRY_MS;
     return {};

@@ -16,8 +16,10 @@ import { decodeHello, encodeHello, type Hello, type Message, MessageKind } from 
 export class Agreement {
   /** The argument of {@link found}. It is used once all agree that this member founds the log. */
   #foundingInput: { readonly inSync: RegionBitmap | null } | null = null;
-  /** `MemberListener.compare` was called in this round of hellos. */
+  /** `MemberListener.compare` was called in this turn. */
   #isComparing = false;
+  /** See `Hello`. */
+  #hasOddTurns = false;
   readonly #core: MemberCore;
   readonly #changes: Changes;
 
@@ -34,6 +36,7 @@ export class Agreement {
   startHelloRound(): void {
     this.#core.hellos.restart();
     this.#isComparing = false;
+    this.#hasOddTurns = false;
     // These messages belong to a history that began without this member.
     this.#changes.dropEarly();
     this.#sendHello();
@@ -56,6 +59,19 @@ export class Agreement {
     if (this.#isComparing && this.#core.phase === 'introducing') this.#sendHello(longestRuns(untouched));
   }
 
+  cannotCompare(): void {
+    const { hellos, phase } = this.#core;
+    if (!this.#isComparing || phase !== 'introducing') return;
+    if (hellos.allTakeTurns) this.#passTurn();
+    else this.#sendHello(new Uint32Array());
+  }
+
+  #passTurn(): void {
+    this.#isComparing = false;
+    this.#hasOddTurns = !this.#hasOddTurns;
+    this.#sendHello();
+  }
+
   #sendHello(untouched?: Uint32Array): void {
     const core = this.#core;
     const offered = core.phase === 'introducing' && core.state !== null ? core.history : null;
@@ -66,7 +82,8 @@ export class Agreement {
       core.previous.former !== null,
     );
     const canCompare = core.listener.compare !== undefined;
-    core.emit(MessageKind.HELLO, encodeHello({ ...hello, canCompare, takesWritten: true, untouched }));
+    const flags = { canCompare, takesWritten: true, takesTurns: true, hasOddTurns: this.#hasOddTurns };
+    core.emit(MessageKind.HELLO, encodeHello({ ...hello, ...flags, untouched }));
   }
 
   /** Participants besides `nodeId`. */
@@ -124,18 +141,21 @@ export class Agreement {
       }
       return;
     }
-    if (core.phase !== 'introducing') return;
     const comparer = core.hellos.comparer(decision);
     const untouched = comparer === null ? [] : core.hellos.received.get(comparer)?.hello.untouched;
     if (untouched === undefined) return comparer === core.self.nodeId ? this.#compare() : undefined;
+    if (core.phase !== 'introducing') return;
     if (decision.chosen.has(core.self.nodeId)) this.#continue(decision, Uint32Array.from(untouched));
     else this.#abandonHistory();
   }
 
   #compare(): void {
-    if (this.#isComparing) return;
+    const { hellos, self, phase, listener } = this.#core;
+    const isPassing = hellos.received.get(self.nodeId)?.hello.hasOddTurns !== this.#hasOddTurns;
+    if (this.#isComparing || isPassing) return;
+    if (phase !== 'introducing') return this.#passTurn();
     this.#isComparing = true;
-    this.#core.listener.compare?.();
+    listener.compare?.();
   }
 
   /** This member does not know yet which state it will continue with. */

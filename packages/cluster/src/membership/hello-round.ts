@@ -118,7 +118,15 @@ export class HelloRound {
     if (decision.kind !== 'continue' || !decision.doubtful || decision.geometry.kind !== 'disk') return null;
     const canAll = [...this.received.values()].every(({ hello }) => hello.canCompare === true);
     const { members, nodes } = this.#ring;
-    return canAll && isComplete(members, nodes, this.received) ? Math.min(...decision.chosen) : null;
+    if (!canAll || !isComplete(members, nodes, this.received)) return null;
+    const first = Math.min(...decision.chosen);
+    const parityOf = (nodeId: number): boolean => this.received.get(nodeId)?.hello.hasOddTurns === true;
+    const behind = [...this.received.keys()].filter((nodeId) => parityOf(nodeId) !== parityOf(first));
+    return behind.length === 0 || !this.allTakeTurns ? first : Math.min(...behind);
+  }
+
+  get allTakeTurns(): boolean {
+    return [...this.received.values()].every(({ hello }) => hello.takesTurns === true);
   }
 }
 

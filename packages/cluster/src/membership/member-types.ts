@@ -24,7 +24,7 @@ export interface MemberListener {
   /** No member has a state. Make the first one and call `Member.found`, now or later. */
   found(): void;
   /**
-   * Other nodes may have continued with this member's state, and are gone. Read the image, and call
+   * Other nodes may have continued with the chosen state, and are gone. Read the image, and call
    * `Member.compared` later. The result of an earlier call is void. Absent: every region is in doubt.
    */
   readonly compare?: (() => void) | undefined;

@@ -195,6 +195,14 @@ export class Member {
     this.#agreement.compared(untouched);
   }
 
+  /**
+   * Answers `MemberListener.compare`: the next member is to read the image. Every region is in doubt instead if a
+   * member is too old for that.
+   */
+  cannotCompare(): void {
+    this.#agreement.cannotCompare();
+  }
+
   /** Answers `MemberListener.found`: this node must not found the log. */
   refuseToFound(reason: string): void {
     if (this.#core.phase === 'founding') this.#core.refuse(reason);

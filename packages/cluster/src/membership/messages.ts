@@ -203,6 +203,10 @@ export interface Hello {
   readonly canCompare?: boolean;
   /** The sender's snapshot may have the written regions. Older daemons could not decode it. */
   readonly takesWritten?: boolean;
+  /** The sender reads the image if the members before it cannot. Older daemons do not. */
+  readonly takesTurns?: boolean;
+  /** It has passed that turn on an odd number of times, in this round of hellos. */
+  readonly hasOddTurns?: boolean;
   /**
    * Runs of regions that the sender has found clean on the image, in this round of hellos. They need not be
    * all. Absent: it has not read the image.
@@ -274,14 +278,25 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 const HELLO_BYTES = 80;
-const HelloFlag = { TIMED_OUT: 1, WAS_OUT: 2, CAN_COMPARE: 4, COMPARED: 8, TAKES_WRITTEN: 16 } as const;
+const HelloFlag = {
+  TIMED_OUT: 1,
+  WAS_OUT: 2,
+  CAN_COMPARE: 4,
+  COMPARED: 8,
+  TAKES_WRITTEN: 16,
+  TAKES_TURNS: 32,
+  ODD_TURNS: 64,
+} as const;
 
-function flagsOf({ timedOut, wasOut, canCompare, takesWritten, untouched }: Hello): number {
+function flagsOf(hello: Hello): number {
+  const { timedOut, wasOut, canCompare, takesWritten, takesTurns, hasOddTurns, untouched } = hello;
   return (
     (timedOut ? HelloFlag.TIMED_OUT : 0) |
     (wasOut ? HelloFlag.WAS_OUT : 0) |
     (canCompare === true ? HelloFlag.CAN_COMPARE : 0) |
     (takesWritten === true ? HelloFlag.TAKES_WRITTEN : 0) |
+    (takesTurns === true ? HelloFlag.TAKES_TURNS : 0) |
+    (hasOddTurns === true ? HelloFlag.ODD_TURNS : 0) |
     (untouched === undefined ? 0 : HelloFlag.COMPARED)
   );
 }
@@ -332,6 +347,8 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
     wasOut: has(HelloFlag.WAS_OUT),
     canCompare: has(HelloFlag.CAN_COMPARE),
     takesWritten: has(HelloFlag.TAKES_WRITTEN),
+    takesTurns: has(HelloFlag.TAKES_TURNS),
+    hasOddTurns: has(HelloFlag.ODD_TURNS),
     untouched: has(HelloFlag.COMPARED) ? runs : undefined,
   };
 }

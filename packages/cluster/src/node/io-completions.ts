@@ -24,7 +24,8 @@ export class IoCompletions {
     if (core.member === null) writer.readInVain();
     this.#group.during(effects, (member) => {
       if (errno === 0 && writer.isTakingOver) writer.everDirty.read(core.controls.writtenOnImage());
-      const { found, untouched, refusal, entries, problem } = writer.imageRead(image, errno, member, subject);
+      const result = writer.imageRead(image, errno, member, subject);
+      const { found, untouched, isUncompared, refusal, entries, problem } = result;
       effects.warning = problem ?? null;
       if (refusal !== undefined) {
         if (member.phase !== 'founding') return;
@@ -40,6 +41,8 @@ export class IoCompletions {
         member.found(found);
       } else if (untouched !== undefined) {
         member.compared(untouched);
+      } else if (isUncompared) {
+        member.cannotCompare();
       } else if (entries !== undefined) {
         writer.adoptAfter(core.submit(entries));
       }

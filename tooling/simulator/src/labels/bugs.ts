@@ -19,6 +19,7 @@ import {
   UNSHARED_PULLS,
   UNSHARED_WRITTEN,
   UNWRITTEN_STAND_IN,
+  WITHOUT_TURNS,
   WITHOUT_WAIT,
 } from '../mutate.js';
 import {
@@ -151,6 +152,13 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/image/image-writer.ts',
     find: 'COMPARE_RETRIES = 8',
     replace: 'COMPARE_RETRIES = 0',
+    given: WITHOUT_TURNS,
+  },
+  {
+    ...WITHOUT_TURNS,
+    name: 'a node without a path to the log makes all regions written',
+    seed: 8_536_569,
+    on: 'shared labels',
   },
   {
     name: 'a new writer trusts a leg that has left',
