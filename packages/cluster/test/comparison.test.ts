@@ -82,6 +82,41 @@ it.each([1, 2, 3, 40])('members take turns, and the read after %i failed ones co
   expect(hosts.map(doubtsOf)).toEqual(Array(3).fill([5, 7]));
 });
 
+/** Node 3 hangs as a new ring begins, and the other members' wait for it runs out. */
+function withSilentMember(mustCompare: boolean) {
+  const group = returned();
+  const { network, hosts } = group;
+  const silent = hosts[2]?.group as SimulatedMember;
+  network.pauseMember(silent);
+  network.crashNode(4);
+  network.run(10_000);
+  const others = hosts.slice(0, 2);
+  const timeOut = (): void => {
+    for (const host of others) {
+      host.mustCompare = mustCompare;
+      host.member.stopWaiting();
+      host.flush();
+    }
+    network.run(10_000);
+  };
+  timeOut();
+  return { ...group, others, silent, timeOut };
+}
+
+it('all regions are in doubt if a member is silent', () => {
+  expect(withSilentMember(false).others.map(({ state }) => state.suspect.count)).toEqual([REGIONS, REGIONS]);
+});
+
+it('members that must compare wait until the silent member is killed', () => {
+  const { network, others, silent, timeOut, imageShows } = withSilentMember(true);
+  expect(others.map(({ member }) => member.phase)).toEqual(['introducing', 'introducing']);
+  network.killMember(silent);
+  network.run(10_000);
+  timeOut();
+  imageShows(5);
+  expect(others.map(doubtsOf)).toEqual(Array(2).fill([5, 7]));
+});
+
 it.each([1, 2, 3])('all regions are in doubt if the daemon of node %i is older', (older) => {
   const { hosts, reads } = returned(older);
   expect(reads).toEqual([]);

@@ -49,6 +49,7 @@ export class MemberHost {
   joinRefusal: (nodeId: number) => string | null = () => null;
   /** Undefined: it cannot compare, like an older daemon. */
   compare: (() => void) | undefined;
+  mustCompare = false;
   readonly #geometry: Geometry;
   readonly #pid: number;
   #queue: Uint8Array[] = [];
@@ -91,6 +92,9 @@ export class MemberHost {
         joinRefusal: (nodeId) => this.joinRefusal(nodeId),
         get compare() {
           return host.compare;
+        },
+        get mustCompare() {
+          return host.mustCompare;
         },
         found: () => {
           // All in sync the first time; whoever founds it again knows nothing.

@@ -36,9 +36,10 @@ async function loseStates(withoutLeg: readonly Rig[]): Promise<void> {
   );
 }
 
-async function expectWhole(writtenRegions: number): Promise<void> {
+async function expectWhole(writtenRegions: number, reloading: readonly Rig[] = nodes): Promise<void> {
   const [first] = nodes;
-  for (const node of nodes) await node.singled.process.waitFor('log destroyed by the kernel', SLOW.timeout);
+  for (const node of reloading)
+    await node.singled.process.waitFor('log destroyed by the kernel', SLOW.timeout);
   for (const node of nodes) await node.becomes('a b in sync');
   expect((await first.ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
   expect(JSON.parse((await first.ctl('examine /dev/mapper/a --json')).stdout)).toMatchObject({
@@ -77,6 +78,26 @@ describe('a labelled mirror without a witness, after all daemons have lost their
     await nodes[1].heal('b');
     await expectWhole(3);
     expect(onLegs(10)).toEqual(['y', 'y']);
+  });
+
+  it('takes no other region for written if a node joins while no node can read the log', async () => {
+    const [first, second] = nodes;
+    const start = async (node: Rig): Promise<void> => {
+      node.singled = await startClusterd(node.machine, { args: ['--log-level', 'info'] });
+    };
+    for (const node of nodes) await node.singled.stop('SIGKILL');
+    for (const node of nodes) await node.machine.run('rm -r /run/dmlog/state');
+    await start(first);
+    await first.singled.process.waitFor('log destroyed by the kernel', SLOW.timeout);
+    await first.singled.stop('SIGKILL');
+    for (const node of nodes) for (const leg of ['a', 'b'] as const) await node.fail(leg);
+    await start(first);
+    await first.singled.process.waitFor('this node takes part in the log', SLOW.timeout);
+    await start(second);
+    await expect.poll(() => refusalOf(second), SLOW).toContain('which regions were written');
+    for (const node of nodes) for (const leg of ['a', 'b'] as const) await node.heal(leg);
+    await write(second, 2);
+    await expectWhole(3, [second]);
   });
 
   it('can be taken down, and started without that leg', async () => {

@@ -45,6 +45,7 @@ export class Agreement {
   stopWaiting(): void {
     const hellos = this.#core.hellos;
     if (!hellos.waits || hellos.hasTimedOut || hellos.othersTakePart) return;
+    if (this.#core.listener.mustCompare === true && hellos.silenceBlocksComparison) return;
     hellos.hasTimedOut = true;
     this.#sendHello();
   }

@@ -72,6 +72,7 @@ export class CatchUp {
       if ('message' in kept) this.#changes.apply(kept.sender, kept.message);
       else this.#changes.applyLeave(kept.left);
     }
+    if (merge.length === 0 && core.listener.postponesJoin?.(arrived.state) === true) return;
     const ready = entry(EntryType.READY, bootIdWords(core.init.bootId));
     const packs = packEntries([...merge, ready, ...core.listener.presence(arrived.state)]);
     for (const pack of packs) core.emit(MessageKind.ENTRIES, encodeEntries(pack));

@@ -125,6 +125,14 @@ export class HelloRound {
     return behind.length === 0 || !this.allTakeTurns ? first : Math.min(...behind);
   }
 
+  /** A decision now would be doubtful, and would have no {@link comparer} because a hello is missing. */
+  get silenceBlocksComparison(): boolean {
+    const { members, nodes, id } = this.#ring;
+    if (isComplete(members, nodes, this.received)) return false;
+    const decision = decide(this.received, id, nodes);
+    return decision === null || (decision.kind === 'continue' && decision.doubtful);
+  }
+
   get allTakeTurns(): boolean {
     return [...this.received.values()].every(({ hello }) => hello.takesTurns === true);
   }

@@ -28,6 +28,10 @@ export interface MemberListener {
    * `Member.compared` later. The result of an earlier call is void. Absent: every region is in doubt.
    */
   readonly compare?: (() => void) | undefined;
+  /** This member waits for a silent member if going on without it would put every region in doubt. */
+  readonly mustCompare?: boolean;
+  /** A snapshot has arrived, and this member has no history to add. True: it has left, and will join again. */
+  postponesJoin?(state: ReplicatedState): boolean;
   /**
    * The state of this node's mirror, for the message with which this member begins to take part: RESUMED,
    * RECONNECTED, or nothing for a suspended mirror; and MARK for regions that its kernel may be writing and

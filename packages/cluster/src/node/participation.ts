@@ -1,6 +1,7 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { Errno } from '@dmlog/protocol';
 import { type Entry, EntryType, entry } from '../agreed/entries.js';
+import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { GroupMember } from '../group/contract.js';
 import type { History } from '../membership/history.js';
@@ -10,6 +11,7 @@ import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
 import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { ReplicaCore } from './replica-core.js';
+import { awaitsWritten } from './used-table.js';
 
 /** A request that is answered later. */
 export interface Waiter {
@@ -136,6 +138,8 @@ export class Participation {
     const listener: MemberListener = {
       found: () => this.#found(),
       compare: () => image?.compare(this.#effects as ClusterEffects),
+      mustCompare: this.#core.parameters.labelled === true,
+      postponesJoin: (state) => this.#postponesJoin(state),
       presence: (state) => {
         commits.includeInPresence();
         return this.#lifecycle.presence(state);
@@ -197,7 +201,7 @@ export class Participation {
   }
 
   /**
-   * This node cannot found the log yet, and lets another node try. Its kernel keeps its marks and its `in_sync_hint`,
+   * This node cannot found or join the log yet, and tries again. Its kernel keeps its marks and its `in_sync_hint`,
    * so the table's requests go on waiting.
    */
   postpone(reason: string, effects: ClusterEffects): void {
@@ -343,6 +347,14 @@ export class Participation {
     const inSync = new RegionBitmap(parameters.regionCount, { searchOnes: false });
     inSync.fill(parameters.syncMode === 'nosync' && !wasUsed);
     member?.found(inSync);
+  }
+
+  #postponesJoin(state: ReplicatedState): boolean {
+    if (!this.#lifecycle.isReturning || !awaitsWritten(this.#core, state)) return false;
+    const reason = 'no node can read which regions were written. Repair a leg that has all data';
+    this.postpone(reason, this.#effects as ClusterEffects);
+    this.#core.controls.rereadMarkable?.();
+    return true;
   }
 
   #updateWritten({ replaced, founded, resumed, overtaken, pendingClears }: Activation): void {

@@ -40,6 +40,8 @@ export class ReplicaControls {
   holdsReconnect = false;
   /** For a table that has reconnected: the regions that its kernel may have marked. Null: any. */
   markable: RegionBitmap | null = null;
+  /** Has the daemon set {@link markable} again. Null while it reads them. */
+  rereadMarkable: (() => void) | null = null;
   /** The regions that were ever dirty, as of this node's last read or write of an image that records them. */
   writtenOnImage: () => RegionBitmap | null = () => null;
   /** The reconnected kernel has written no region before the group had its mark. */

@@ -27,6 +27,12 @@ export function oneLegEntries(core: ReplicaCore, state: ReplicatedState): Entry[
   return [...presence(core, state, written), ...giveUp(core, forgotten)];
 }
 
+/** {@link reconnectEntries} would mark all regions, only because no node has read the written ones yet. */
+export function awaitsWritten(core: ReplicaCore, state: ReplicatedState): boolean {
+  const { markable, areMarksDurable } = core.controls;
+  return markable === null && areMarksDurable && !isKnown(core, state) && writtenOf(core, state) === null;
+}
+
 function unknownMarks(core: ReplicaCore, state: ReplicatedState): Entry[] {
   const { controls } = core;
   // The group keeps the marks of a node that it knows.

@@ -182,8 +182,11 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   /** After a loss of state this node marks only what its kernel may have marked, so the rest stays unwritten. */
   async #readMarkable(labelled: LabelledLegs): Promise<void> {
-    this.host.replica.controls.markable =
+    const { controls } = this.host.replica;
+    controls.rereadMarkable = null;
+    controls.markable =
       (await withTimeout(labelled.findMarkable(this.parameters.regionCount), MARKABLE_MS_MAX)) ?? null;
+    controls.rereadMarkable = () => void this.#readMarkable(labelled);
   }
 
   /**
