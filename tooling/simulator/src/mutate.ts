@@ -317,6 +317,13 @@ export const WITHOUT_TURNS = change(
   'takesTurns: false',
 );
 
+/** A node without its state does not wait until the written regions are known. */
+export const UNAWAITED_WRITTEN = change(
+  'cluster/src/node/mirror-lifecycle.ts',
+  '!awaitsWritten(this.#core, state)',
+  'true',
+);
+
 /** A labelled table in use is refused like a start. */
 export const REFUSED_RECONNECT = change(
   'cluster/src/node/io-completions.ts',

@@ -9,7 +9,7 @@ import type { MirrorState } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
 import { answerAll, type Waiter } from './participation.js';
 import type { ReplicaCore } from './replica-core.js';
-import { oneLegEntries, reconnectEntries } from './used-table.js';
+import { awaitsWritten, oneLegEntries, reconnectEntries } from './used-table.js';
 
 /** The log of one of the mirror's tables. */
 export interface MirrorTable {
@@ -277,7 +277,7 @@ export class MirrorLifecycle {
    * state does not show.
    */
   presence(state: ReplicatedState): Entry[] {
-    if (this.#mirrorState === 'suspended') return [];
+    if (this.#mirrorState === 'suspended' || this.defersPresence(state)) return [];
     const known = this.#knownMarks(state);
     const unknown: number[] = [];
     const held = this.#core.marks.regions;
@@ -289,6 +289,14 @@ export class MirrorLifecycle {
     if (isFresh) this.holdKnown(state);
     const suspended = isFresh && this.#leavesDoubt ? [entry(EntryType.SUSPENDED, [0])] : [];
     return [...suspended, ...this.#presenceEntries(state), ...regionEntries(EntryType.MARK, unknown)];
+  }
+
+  /** True: the table's requests go on waiting, while the daemon looks for the written regions again. */
+  defersPresence(state: ReplicatedState): boolean {
+    if (!this.isReturning || !awaitsWritten(this.#core, state)) return false;
+    this.#announced = false;
+    this.#core.controls.rereadMarkable?.();
+    return true;
   }
 
   /**
@@ -344,7 +352,7 @@ export class MirrorLifecycle {
 
   /** Reports a RESUME to the group that came after this node had reported the state of its mirror. */
   #announcePresence(state: ReplicatedState): void {
-    if (this.#mirrorState !== 'resuming' || this.#announced) return;
+    if (this.#mirrorState !== 'resuming' || this.#announced || this.defersPresence(state)) return;
     const number = this.#core.submit(this.presence(state));
     // Without this RESUME would be answered too early, as the mirror still counts as live.
     if (this.#leavesDoubt) this.#core.commits.add(number, []);

@@ -11,7 +11,6 @@ import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
 import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { ReplicaCore } from './replica-core.js';
-import { awaitsWritten } from './used-table.js';
 
 /** A request that is answered later. */
 export interface Waiter {
@@ -349,11 +348,11 @@ export class Participation {
     member?.found(inSync);
   }
 
+  /** The next snapshot may have the written regions, so the node needs no path to the legs of its own. */
   #postponesJoin(state: ReplicatedState): boolean {
-    if (!this.#lifecycle.isReturning || !awaitsWritten(this.#core, state)) return false;
+    if (!this.#lifecycle.defersPresence(state)) return false;
     const reason = 'no node can read which regions were written. Repair a leg that has all data';
     this.postpone(reason, this.#effects as ClusterEffects);
-    this.#core.controls.rereadMarkable?.();
     return true;
   }
 

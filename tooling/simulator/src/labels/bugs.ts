@@ -12,6 +12,7 @@ import {
   OLD_REPORTS,
   REFUSED_RECONNECT,
   TRUSTED_EVENT,
+  UNAWAITED_WRITTEN,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
   UNCOPIED_HELD_READS,
@@ -153,6 +154,12 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'COMPARE_RETRIES = 8',
     replace: 'COMPARE_RETRIES = 0',
     given: WITHOUT_TURNS,
+  },
+  {
+    ...UNAWAITED_WRITTEN,
+    name: 'a member reconnects before the written regions are read',
+    seed: 12_547_101,
+    on: 'all faults and shared labels',
   },
   {
     ...WITHOUT_TURNS,

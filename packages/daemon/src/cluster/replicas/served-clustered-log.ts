@@ -186,7 +186,13 @@ export class ServedClusteredLog implements Served, HostedLog {
     controls.rereadMarkable = null;
     controls.markable =
       (await withTimeout(labelled.findMarkable(this.parameters.regionCount), MARKABLE_MS_MAX)) ?? null;
-    controls.rereadMarkable = () => void this.#readMarkable(labelled);
+    controls.rereadMarkable = () => void this.#rereadMarkable(labelled);
+  }
+
+  async #rereadMarkable(labelled: LabelledLegs): Promise<void> {
+    const { host } = this;
+    await this.#readMarkable(labelled);
+    if (host.replica.controls.markable !== null) host.io.whenServing(() => host.wake());
   }
 
   /**
