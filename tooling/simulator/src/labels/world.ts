@@ -406,11 +406,12 @@ export class LabelWorld implements FaultSite {
   async #help(host: LabelHost): Promise<void> {
     const { random, operator, legs, ledger, parameters, harm } = this;
     const { mapper } = host;
+    const lacksWitness = parameters.witness === 'none' || harm.isWitnessHarmed;
     // The last complete leg is dead or was pulled, or the last copy of the log is: only a new start helps.
     const lacksSource =
       ledger.isLastCopyDead ||
       ledger.isWitnessAhead ||
-      (parameters.witness === 'none' && harm.needsWord && this.hosts.some(asksForReboot)) ||
+      (lacksWitness && harm.needsWord && this.hosts.some(asksForReboot)) ||
       this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
     if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
       return this.#faults.powerCut(false, false);
