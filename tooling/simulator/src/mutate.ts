@@ -324,6 +324,13 @@ export const UNAWAITED_WRITTEN = change(
   'true',
 );
 
+/** A member sends its abandoned history once in each ring. */
+export const SINGLE_MERGE = change(
+  'cluster/src/membership/agreement.ts',
+  'this.#core.previous.sendAgain();',
+  '',
+);
+
 /** A labelled table in use is refused like a start. */
 export const REFUSED_RECONNECT = change(
   'cluster/src/node/io-completions.ts',

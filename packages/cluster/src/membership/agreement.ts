@@ -39,6 +39,7 @@ export class Agreement {
     this.#hasOddTurns = false;
     // These messages belong to a history that began without this member.
     this.#changes.dropEarly();
+    this.#core.previous.sendAgain();
     this.#sendHello();
   }
 

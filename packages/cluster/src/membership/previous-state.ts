@@ -41,6 +41,11 @@ export class PreviousState {
     return this.#merge.entries;
   }
 
+  /** The members have changed. Those that received the entries may have died before they saved them. */
+  sendAgain(): void {
+    if (this.#merge !== null) this.#merge.ring = NO_RING;
+  }
+
   /** Whether the history that has arrived includes the former state. Then there is nothing to merge. */
   isPartOf(state: ReplicatedState, nodeId: number, bootId: string): boolean {
     return (

@@ -11,6 +11,7 @@ import {
   NEVER_TENTATIVE,
   OLD_REPORTS,
   REFUSED_RECONNECT,
+  SINGLE_MERGE,
   TRUSTED_EVENT,
   UNAWAITED_WRITTEN,
   UNCHECKED_ENDS,
@@ -159,6 +160,12 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...UNAWAITED_WRITTEN,
     name: 'a member reconnects before the written regions are read',
     seed: 12_547_101,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...SINGLE_MERGE,
+    name: 'an abandoned history dies with its receiver',
+    seed: 12_471_062,
     on: 'all faults and shared labels',
   },
   {
