@@ -129,6 +129,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/membership/agreement.ts',
     find: 'takesWritten: true',
     replace: 'takesWritten: false',
+    given: UNAWAITED_WRITTEN,
   },
   {
     name: 'a replaced table takes the image while the next one reads it',
@@ -249,8 +250,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 8_750_196,
     on: 'shared labels',
     file: 'packages/cluster/src/membership/hello-round.ts',
-    find: 'return canAll &&',
-    replace: 'return false &&',
+    find: '!canAll',
+    replace: 'true',
   },
   {
     name: 'the nodes keep only a leg without a copy of the log',
@@ -511,7 +512,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'attempt === PROOF_ATTEMPTS',
     replace: 'true',
-    given: UNSHARED_WRITTEN,
+    given: [UNAWAITED_WRITTEN, UNSHARED_WRITTEN],
   },
   {
     name: 'a rebuild that is on record is held after a loss of state',

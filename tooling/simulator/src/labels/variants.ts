@@ -144,8 +144,8 @@ export const LATE_JOIN = change(
 
 export const CLEARS_WITHOUT_COPY = change(
   'daemon/src/cluster/replicas/replica-host.ts',
-  'so no region may become clean.\n      this.losesWrites();',
-  '',
+  'failLeg(deviceNumber);\n      this.losesWrites();',
+  'failLeg(deviceNumber);',
 );
 
 export const STARTS_WITH_ANY_LEG = change(
