@@ -1,5 +1,6 @@
 import type { RecordedLegs } from '@dmlog/log';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { STATUS_MS_MAX } from '../src/leg-health/end-check.js';
 import { SurvivorCheck } from '../src/local-failover/survivor-check.js';
 import { leg, lostWrites } from './helpers/mirror-machine.js';
 
@@ -39,7 +40,8 @@ async function endTable({ ask = async () => '', before }: Ending): Promise<boole
   });
   if (before !== undefined) check[before]();
   check.defers(1, 0);
-  await vi.runAllTimersAsync();
+  // Not all timers: test files share a process, and a poll of another file may go on under this clock.
+  await vi.advanceTimersByTimeAsync(2 * STATUS_MS_MAX);
   return legs.devices.map(({ staleSince }) => staleSince === null);
 }
 
