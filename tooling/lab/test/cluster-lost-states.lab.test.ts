@@ -24,6 +24,10 @@ const onLegs = (mib: number): string[] =>
 const refusalOf = async ({ singled }: Rig) =>
   ((await singled.status()) as DaemonStatus).logs[0]?.cluster?.refusal;
 
+async function start(node: Rig): Promise<void> {
+  node.singled = await startClusterd(node.machine, { args: ['--log-level', 'info'] });
+}
+
 /** Both daemons lose their state, and leg b fails for these nodes before they are back. */
 async function loseStates(withoutLeg: readonly Rig[]): Promise<void> {
   await Promise.all(nodes.map(({ singled }) => singled.stop('SIGKILL')));
@@ -31,7 +35,7 @@ async function loseStates(withoutLeg: readonly Rig[]): Promise<void> {
   await Promise.all(
     nodes.map(async (node) => {
       await node.machine.run('rm -r /run/dmlog/state');
-      node.singled = await startClusterd(node.machine, { args: ['--log-level', 'info'] });
+      await start(node);
     }),
   );
 }
@@ -82,9 +86,6 @@ describe('a labelled mirror without a witness, after all daemons have lost their
 
   it('takes no other region for written if a node joins while no node can read the log', async () => {
     const [first, second] = nodes;
-    const start = async (node: Rig): Promise<void> => {
-      node.singled = await startClusterd(node.machine, { args: ['--log-level', 'info'] });
-    };
     for (const node of nodes) await node.singled.stop('SIGKILL');
     for (const node of nodes) await node.machine.run('rm -r /run/dmlog/state');
     await start(first);
