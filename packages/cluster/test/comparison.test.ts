@@ -6,19 +6,18 @@ import { SimulatedNetwork } from '../src/group/network.js';
 import { randomFrom } from './group-random.js';
 import { GEOMETRY, MemberHost, REGIONS } from './member-host.js';
 
-const DISK = { ...GEOMETRY, kind: 'disk' } as const;
-
 /**
  * The daemons of nodes 1 and 2 have died, and node 1 had region 7 marked. Node 3 has gone on, and has left.
  * Now all three are back, node 3 without a state. `older`: that node's daemon cannot compare.
  */
-function returned(older: number | null = null) {
+function returned(older: number | null = null, regionCount = REGIONS) {
+  const disk = { ...GEOMETRY, kind: 'disk', regionCount } as const;
   const network = new SimulatedNetwork({ nodes: [1, 2, 3, 4], random: randomFrom(1), chances: TAME_NETWORK });
   const world = { foundings: 0 };
   const reads: number[] = [];
   let nonces = 0;
   const start = (nodeId: number, before?: MemberHost): MemberHost => {
-    const host = new MemberHost(network, world, nodeId, nodeId, ++nonces, DISK, before?.member.history);
+    const host = new MemberHost(network, world, nodeId, nodeId, ++nonces, disk, before?.member.history);
     if (nodeId !== older) host.compare = () => void reads.push(nodeId);
     host.join();
     return host;
@@ -44,17 +43,19 @@ function returned(older: number | null = null) {
     network.run(10_000);
   };
   const readFails = (): void => answer((member) => member.cannotCompare());
-  const imageShows = (dirty: number): void => {
-    const clean = new RegionBitmap(REGIONS);
+  const imageShows = (...dirty: number[]): void => {
+    const clean = new RegionBitmap(regionCount);
     clean.fill(true);
-    clean.clear(dirty);
+    for (const region of dirty) clean.clear(region);
     answer((member) => member.compared(clean));
   };
   return { network, hosts, reads, start, imageShows, readFails };
 }
 
 const doubtsOf = ({ state }: MemberHost): number[] =>
-  Array.from({ length: REGIONS }, (_, region) => region).filter((region) => state.suspect.get(region));
+  Array.from({ length: state.regionCount }, (_, region) => region).filter((region) =>
+    state.suspect.get(region),
+  );
 
 it('all members doubt what one of them finds dirty on the image, and what their state has dirty', () => {
   const { hosts, reads, imageShows } = returned();
@@ -63,6 +64,13 @@ it('all members doubt what one of them finds dirty on the image, and what their 
   imageShows(5);
   expect(hosts.map(doubtsOf)).toEqual(Array(3).fill([5, 7]));
   expect(new Set(hosts.map(({ state }) => state.hash.high)).size).toBe(1);
+});
+
+it.each([4095, 4096, 10_000])('no clean region between %i dirty ones comes into doubt', (count) => {
+  const dirty = Array.from({ length: count }, (_, i) => 2 * i + 1);
+  const { hosts, imageShows } = returned(null, 30_000);
+  imageShows(...dirty);
+  expect(hosts.map((host) => doubtsOf(host).join())).toEqual(Array(3).fill(dirty.join()));
 });
 
 it('the image is read again after the members have changed', () => {

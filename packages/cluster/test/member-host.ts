@@ -34,7 +34,7 @@ export class MemberHost {
   member: Member;
   group: SimulatedMember | null = null;
   /** Regions that this kernel has marked, and that its daemon has not unmarked. */
-  readonly held = new RegionBitmap(REGIONS);
+  readonly held: RegionBitmap;
   /** Of them: those whose mark was committed; the kernel writes them. */
   readonly writing = new Set<number>();
   /** Of them: those that a group of one committed. A core log's state is gone with its only member. */
@@ -69,6 +69,7 @@ export class MemberHost {
     this.world = world;
     this.nodeId = nodeId;
     this.#geometry = geometry;
+    this.held = new RegionBitmap(geometry.regionCount);
     this.#pid = PID_MIN + nonce;
     this.bootId = boot.toString(16).padStart(32, '0');
     this.member = this.#newMember(nonce, former);
@@ -98,7 +99,7 @@ export class MemberHost {
         },
         found: () => {
           // All in sync the first time; whoever founds it again knows nothing.
-          const inSync = new RegionBitmap(REGIONS);
+          const inSync = new RegionBitmap(this.#geometry.regionCount);
           inSync.fill(this.world.foundings === 0);
           this.world.foundings++;
           this.member.found(inSync);

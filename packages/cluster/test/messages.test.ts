@@ -58,6 +58,8 @@ const hello: Hello = {
   takesWritten: true,
   takesTurns: true,
   hasOddTurns: true,
+  takesParts: true,
+  isPartial: true,
 };
 
 describe('messages', () => {

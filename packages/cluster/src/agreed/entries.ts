@@ -219,10 +219,15 @@ export function runEntries(type: EntryType, bitmap: RegionBitmap, head: readonly
   return entries;
 }
 
-/** The set bits of `bitmap` as (first region, length) pairs, the longest that fit into one entry. */
+/** The set bits of `bitmap` as (first region, length) pairs, in parts that fit into a message. */
+export function splitRuns(bitmap: RegionBitmap): Uint32Array[] {
+  return runEntries(EntryType.FOUND_DIRTY, bitmap).map(({ words }) => words);
+}
+
+/** The longest of those pairs that fit into one part. */
 export function longestRuns(bitmap: RegionBitmap): Uint32Array {
   let runs: [from: number, length: number][] = [];
-  for (const { words } of runEntries(EntryType.FOUND_DIRTY, bitmap)) {
+  for (const words of splitRuns(bitmap)) {
     for (let i = 0; i < words.length; i += 2) runs.push([words[i] as number, words[i + 1] as number]);
     runs = runs.sort((a, b) => b[1] - a[1]).slice(0, WORDS_PER_ENTRY_MAX / 2);
   }

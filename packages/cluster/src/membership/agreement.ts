@@ -1,6 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { applyEntries } from '../agreed/apply.js';
-import { encodeEntries, forRuns, longestRuns, packEntries } from '../agreed/entries.js';
+import { encodeEntries, forRuns, longestRuns, packEntries, splitRuns } from '../agreed/entries.js';
 import { Presence } from '../agreed/node-state.js';
 import { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember } from '../group/contract.js';
@@ -18,8 +18,6 @@ export class Agreement {
   #foundingInput: { readonly inSync: RegionBitmap | null } | null = null;
   /** `MemberListener.compare` was called in this turn. */
   #isComparing = false;
-  /** See `Hello`. */
-  #hasOddTurns = false;
   readonly #core: MemberCore;
   readonly #changes: Changes;
 
@@ -36,7 +34,6 @@ export class Agreement {
   startHelloRound(): void {
     this.#core.hellos.restart();
     this.#isComparing = false;
-    this.#hasOddTurns = false;
     // These messages belong to a history that began without this member.
     this.#changes.dropEarly();
     this.#core.previous.sendAgain();
@@ -58,23 +55,28 @@ export class Agreement {
   }
 
   compared(untouched: RegionBitmap): void {
-    if (this.#isComparing && this.#core.phase === 'introducing') this.#sendHello(longestRuns(untouched));
+    const { hellos, phase } = this.#core;
+    if (!this.#isComparing || phase !== 'introducing') return;
+    const parts = hellos.allHave('takesParts') ? splitRuns(untouched) : [longestRuns(untouched)];
+    for (const runs of parts.slice(0, -1)) this.#sendHello({ untouched: runs, isPartial: true });
+    this.#sendHello({ untouched: parts.at(-1) ?? new Uint32Array() });
   }
 
   cannotCompare(): void {
     const { hellos, phase } = this.#core;
     if (!this.#isComparing || phase !== 'introducing') return;
-    if (hellos.allTakeTurns) this.#passTurn();
-    else this.#sendHello(new Uint32Array());
+    if (hellos.allHave('takesTurns')) this.#passTurn();
+    else this.#sendHello({ untouched: new Uint32Array() });
   }
 
   #passTurn(): void {
+    const { hellos } = this.#core;
     this.#isComparing = false;
-    this.#hasOddTurns = !this.#hasOddTurns;
+    hellos.hasOddTurns = !hellos.hasOddTurns;
     this.#sendHello();
   }
 
-  #sendHello(untouched?: Uint32Array): void {
+  #sendHello(comparison: Pick<Hello, 'untouched' | 'isPartial'> = {}): void {
     const core = this.#core;
     const offered = core.phase === 'introducing' && core.state !== null ? core.history : null;
     const hello = core.hellos.hello(
@@ -84,8 +86,8 @@ export class Agreement {
       core.previous.former !== null,
     );
     const canCompare = core.listener.compare !== undefined;
-    const flags = { canCompare, takesWritten: true, takesTurns: true, hasOddTurns: this.#hasOddTurns };
-    core.emit(MessageKind.HELLO, encodeHello({ ...hello, ...flags, untouched }));
+    const flags = { canCompare, takesWritten: true, takesTurns: true, takesParts: true };
+    core.emit(MessageKind.HELLO, encodeHello({ ...hello, ...flags, ...comparison }));
   }
 
   /** Participants besides `nodeId`. */
@@ -144,16 +146,16 @@ export class Agreement {
       return;
     }
     const comparer = core.hellos.comparer(decision);
-    const untouched = comparer === null ? [] : core.hellos.received.get(comparer)?.hello.untouched;
-    if (untouched === undefined) return comparer === core.self.nodeId ? this.#compare() : undefined;
+    const untouched = comparer === null ? [] : core.hellos.untouchedOf(comparer);
+    if (untouched === null) return comparer === core.self.nodeId ? this.#compare() : undefined;
     if (core.phase !== 'introducing') return;
-    if (decision.chosen.has(core.self.nodeId)) this.#continue(decision, Uint32Array.from(untouched));
+    if (decision.chosen.has(core.self.nodeId)) this.#continue(decision, untouched);
     else this.#abandonHistory();
   }
 
   #compare(): void {
     const { hellos, self, phase, listener } = this.#core;
-    const isPassing = hellos.received.get(self.nodeId)?.hello.hasOddTurns !== this.#hasOddTurns;
+    const isPassing = hellos.received.get(self.nodeId)?.hello.hasOddTurns !== hellos.hasOddTurns;
     if (this.#isComparing || isPassing) return;
     if (phase !== 'introducing') return this.#passTurn();
     this.#isComparing = true;
@@ -194,7 +196,10 @@ export class Agreement {
   }
 
   /** Continues with this member's state, which the hellos have chosen. For `untouched` see `Hello`. */
-  #continue({ chosen, doubtful, overtaken }: Decision & { kind: 'continue' }, untouched: Uint32Array): void {
+  #continue(
+    { chosen, doubtful, overtaken }: Decision & { kind: 'continue' },
+    untouched: readonly Uint32Array[],
+  ): void {
     const core = this.#core;
     const state = core.state as ReplicatedState;
     for (const nodeId of chosen)
@@ -243,8 +248,8 @@ export class Agreement {
   }
 }
 
-function bitmapOf(runs: Uint32Array, regionCount: number): RegionBitmap {
+function bitmapOf(parts: readonly Uint32Array[], regionCount: number): RegionBitmap {
   const bitmap = new RegionBitmap(regionCount);
-  forRuns(runs, (region) => bitmap.set(region));
+  for (const runs of parts) forRuns(runs, (region) => bitmap.set(region));
   return bitmap;
 }

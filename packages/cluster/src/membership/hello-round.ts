@@ -13,6 +13,8 @@ export class HelloRound {
   readonly #ring: RingView;
   readonly #bootId: string;
   readonly #geometry: Geometry;
+  /** By node: the runs of its last comparison, from each hello that has arrived of it. */
+  readonly #untouched = new Map<number, Uint32Array[]>();
   /** By node, in the order of their delivery. */
   readonly received = new Map<number, ReceivedHello>();
   /** Nodes that have left since this member last took part, and why. */
@@ -23,6 +25,8 @@ export class HelloRound {
    */
   waits = false;
   hasTimedOut = false;
+  /** See `Hello`. */
+  hasOddTurns = false;
   /** Another member takes part in this ring already. */
   othersTakePart = false;
 
@@ -34,6 +38,8 @@ export class HelloRound {
 
   restart(): void {
     this.received.clear();
+    this.#untouched.clear();
+    this.hasOddTurns = false;
     this.waits = false;
     this.hasTimedOut = false;
   }
@@ -62,7 +68,16 @@ export class HelloRound {
 
   /** A hello counts only if its sender knew the same members. Otherwise the sender sends another. */
   receive({ nodeId, pid }: GroupMember, nonce: number, hello: Hello): void {
-    if (hello.membersDigest === this.#ring.membersDigest) this.received.set(nodeId, { hello, nonce, pid });
+    if (hello.membersDigest !== this.#ring.membersDigest) return;
+    const before = this.received.get(nodeId)?.hello.isPartial === true ? this.#untouched.get(nodeId) : [];
+    if (hello.untouched === undefined) this.#untouched.delete(nodeId);
+    else this.#untouched.set(nodeId, [...(before ?? []), hello.untouched]);
+    this.received.set(nodeId, { hello, nonce, pid });
+  }
+
+  /** The runs that this node has found clean on the image. Null: they have not all arrived. */
+  untouchedOf(nodeId: number): readonly Uint32Array[] | null {
+    return this.received.get(nodeId)?.hello.isPartial === true ? null : (this.#untouched.get(nodeId) ?? null);
   }
 
   /**
@@ -86,6 +101,7 @@ export class HelloRound {
       joiners,
       lastRing,
       timedOut: this.hasTimedOut,
+      hasOddTurns: this.hasOddTurns,
       wasOut: history !== null && wasOut,
     };
   }
@@ -116,13 +132,13 @@ export class HelloRound {
    */
   comparer(decision: Decision): number | null {
     if (decision.kind !== 'continue' || !decision.doubtful || decision.geometry.kind !== 'disk') return null;
-    const canAll = [...this.received.values()].every(({ hello }) => hello.canCompare === true);
+    const canAll = this.allHave('canCompare');
     const { members, nodes } = this.#ring;
     if (!canAll || !isComplete(members, nodes, this.received)) return null;
     const first = Math.min(...decision.chosen);
     const parityOf = (nodeId: number): boolean => this.received.get(nodeId)?.hello.hasOddTurns === true;
     const behind = [...this.received.keys()].filter((nodeId) => parityOf(nodeId) !== parityOf(first));
-    return behind.length === 0 || !this.allTakeTurns ? first : Math.min(...behind);
+    return behind.length === 0 || !this.allHave('takesTurns') ? first : Math.min(...behind);
   }
 
   /** A decision now would be doubtful, and would have no {@link comparer} because a hello is missing. */
@@ -133,8 +149,9 @@ export class HelloRound {
     return decision === null || (decision.kind === 'continue' && decision.doubtful);
   }
 
-  get allTakeTurns(): boolean {
-    return [...this.received.values()].every(({ hello }) => hello.takesTurns === true);
+  /** False: some member's daemon is too old for that. */
+  allHave(ability: 'canCompare' | 'takesTurns' | 'takesParts'): boolean {
+    return [...this.received.values()].every(({ hello }) => hello[ability] === true);
   }
 }
 

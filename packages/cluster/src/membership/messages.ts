@@ -207,6 +207,10 @@ export interface Hello {
   readonly takesTurns?: boolean;
   /** It has passed that turn on an odd number of times, in this round of hellos. */
   readonly hasOddTurns?: boolean;
+  /** The sender can join a comparison that is spread over several hellos. Older daemons cannot. */
+  readonly takesParts?: boolean;
+  /** The sender's next hello has more of {@link untouched}. */
+  readonly isPartial?: boolean;
   /**
    * Runs of regions that the sender has found clean on the image, in this round of hellos. They need not be
    * all. Absent: it has not read the image.
@@ -286,6 +290,8 @@ const HelloFlag = {
   TAKES_WRITTEN: 16,
   TAKES_TURNS: 32,
   ODD_TURNS: 64,
+  TAKES_PARTS: 128,
+  PARTIAL: 256,
 } as const;
 
 function flagsOf(hello: Hello): number {
@@ -297,6 +303,8 @@ function flagsOf(hello: Hello): number {
     (takesWritten === true ? HelloFlag.TAKES_WRITTEN : 0) |
     (takesTurns === true ? HelloFlag.TAKES_TURNS : 0) |
     (hasOddTurns === true ? HelloFlag.ODD_TURNS : 0) |
+    (hello.takesParts === true ? HelloFlag.TAKES_PARTS : 0) |
+    (hello.isPartial === true ? HelloFlag.PARTIAL : 0) |
     (untouched === undefined ? 0 : HelloFlag.COMPARED)
   );
 }
@@ -349,6 +357,8 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
     takesWritten: has(HelloFlag.TAKES_WRITTEN),
     takesTurns: has(HelloFlag.TAKES_TURNS),
     hasOddTurns: has(HelloFlag.ODD_TURNS),
+    takesParts: has(HelloFlag.TAKES_PARTS),
+    isPartial: has(HelloFlag.PARTIAL),
     untouched: has(HelloFlag.COMPARED) ? runs : undefined,
   };
 }
