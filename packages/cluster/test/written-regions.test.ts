@@ -50,6 +50,24 @@ it('a table in use waits until a copy of its log can be read', () => {
   expect([daemon.replica.refusal, daemon.replica.mirror]).toEqual([null, 'live']);
 });
 
+it('a table that writes one leg is resumed once its node knows the written regions', () => {
+  const daemon = new LoneDaemon('disk', { labelled: true });
+  const { replica } = daemon;
+  const log = new ClusteredLog(replica, false);
+  daemon.image?.fill(0xff, BITMAP_OFFSET, BITMAP_OFFSET + 1);
+  daemon.ask(log, 'RESUME');
+  log.recordOneLegSomewhere();
+  daemon.ask(log, 'POSTSUSPEND');
+  const resumed = daemon.send(log, 'RESUME');
+  expect([replica.state?.givenUp.count, resumed(), log.needsTick]).toEqual([0, undefined, true]);
+  replica.controls.rereadMarkable = () => {
+    replica.controls.markable = new RegionBitmap(REGIONS);
+    replica.controls.markable.set(2);
+  };
+  for (const nowMs of [1000, 2000]) daemon.tick(log, nowMs);
+  expect([replica.state?.givenUp.count, replica.state?.givenUp.get(2), resumed()]).toEqual([1, true, 0]);
+});
+
 it('a hello keeps the unwritten end of a mirror, however many runs precede it', () => {
   const clean = new RegionBitmap(100_000);
   for (let region = 0; region < 20_000; region += 2) clean.set(region);

@@ -320,8 +320,8 @@ export const WITHOUT_TURNS = change(
 /** A node without its state does not wait until the written regions are known. */
 export const UNAWAITED_WRITTEN = change(
   'cluster/src/node/mirror-lifecycle.ts',
-  '!awaitsWritten(this.#core, state)',
-  'true',
+  'awaitsWritten(this.#core, state, this.#reconnected)',
+  'false',
 );
 
 /** A member sends its abandoned history once in each ring. */

@@ -8,6 +8,10 @@ export class WrittenRegions {
   /** It may lack regions that are dirty now. Null: unknown. */
   #regions: RegionBitmap | null = null;
 
+  get areKnown(): boolean {
+    return this.#regions !== null;
+  }
+
   /** Takes ownership of `regions`. Null: unknown, as when other nodes may have gone on without this member. */
   replace(regions: RegionBitmap | null): void {
     this.#regions = regions;

@@ -277,7 +277,11 @@ export class MirrorLifecycle {
    * state does not show.
    */
   presence(state: ReplicatedState): Entry[] {
-    if (this.#mirrorState === 'suspended' || this.defersPresence(state)) return [];
+    if (this.#mirrorState === 'suspended') return [];
+    if (this.defersPresence(state)) {
+      this.#announced = false;
+      return [];
+    }
     const known = this.#knownMarks(state);
     const unknown: number[] = [];
     const held = this.#core.marks.regions;
@@ -293,10 +297,13 @@ export class MirrorLifecycle {
 
   /** True: the table's requests go on waiting, while the daemon looks for the written regions again. */
   defersPresence(state: ReplicatedState): boolean {
-    if (!this.isReturning || !awaitsWritten(this.#core, state)) return false;
-    this.#announced = false;
-    this.#core.controls.rereadMarkable?.();
-    return true;
+    return this.#mirrorState === 'resuming' && awaitsWritten(this.#core, state, this.#reconnected);
+  }
+
+  /** Each tick retries a deferred presence. */
+  get needsTick(): boolean {
+    const isDeferred = this.#mirrorState === 'resuming' && !this.#announced && this.#core.state !== null;
+    return isDeferred || this.#mirrorState === 'suspending';
   }
 
   /**
@@ -352,7 +359,8 @@ export class MirrorLifecycle {
 
   /** Reports a RESUME to the group that came after this node had reported the state of its mirror. */
   #announcePresence(state: ReplicatedState): void {
-    if (this.#mirrorState !== 'resuming' || this.#announced || this.defersPresence(state)) return;
+    if (this.#mirrorState !== 'resuming' || this.#announced) return;
+    if (this.defersPresence(state)) return this.#core.controls.rereadMarkable?.();
     const number = this.#core.submit(this.presence(state));
     // Without this RESUME would be answered too early, as the mirror still counts as live.
     if (this.#leavesDoubt) this.#core.commits.add(number, []);
@@ -362,7 +370,8 @@ export class MirrorLifecycle {
   #endResume(state: ReplicatedState, member: Member, effects: ClusterEffects): void {
     const { commits, image, nodeId } = this.#core;
     const here = state.nodes.get(nodeId);
-    if (this.#mirrorState !== 'resuming' || here?.presence !== Presence.LIVE || !commits.isEmpty) return;
+    if (this.#mirrorState !== 'resuming' || !this.#announced) return;
+    if (here?.presence !== Presence.LIVE || !commits.isEmpty) return;
     const { holdsResume, holdsReconnect } = this.#core.controls;
     if (this.#reconnected ? holdsReconnect : holdsResume) return;
     const errno = image?.deviceStatus === 'D' && image.outage.policy === 'fail' ? Errno.EIO : 0;

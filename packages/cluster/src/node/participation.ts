@@ -350,7 +350,8 @@ export class Participation {
 
   /** The next snapshot may have the written regions, so the node needs no path to the legs of its own. */
   #postponesJoin(state: ReplicatedState): boolean {
-    if (!this.#lifecycle.defersPresence(state)) return false;
+    if (!this.#lifecycle.isReturning || !this.#lifecycle.defersPresence(state)) return false;
+    this.#core.controls.rereadMarkable?.();
     const reason = 'no node can read which regions were written. Repair a leg that has all data';
     this.postpone(reason, this.#effects as ClusterEffects);
     return true;

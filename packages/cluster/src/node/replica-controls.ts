@@ -38,9 +38,9 @@ export class ReplicaControls {
   holdsResume = false;
   /** The same for a kernel that has reconnected: its RESUME is answered, and its queries wait. */
   holdsReconnect = false;
-  /** For a table that has reconnected: the regions that its kernel may have marked. Null: any. */
+  /** For a table that was in use before: the regions that its kernel may have written. Null: any. */
   markable: RegionBitmap | null = null;
-  /** Has the daemon set {@link markable} again. Null while it reads them. */
+  /** Has the daemon set {@link markable} again. Null: it cannot. */
   rereadMarkable: (() => void) | null = null;
   /** The regions that were ever dirty, as of this node's last read or write of an image that records them. */
   writtenOnImage: () => RegionBitmap | null = () => null;

@@ -140,7 +140,7 @@ export class Replica {
     const { marks, timeouts, leases, commits, lostWrites } = this.#core;
     return (
       marks.lazyCount > 0 ||
-      this.mirror === 'suspending' ||
+      this.#lifecycle.needsTick ||
       (timeouts.isWriteWaiting && this.mirror === 'live') ||
       leases.length > 0 ||
       this.recovery.hasAnnouncements ||

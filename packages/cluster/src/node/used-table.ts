@@ -22,15 +22,18 @@ export function reconnectEntries(core: ReplicaCore, state: ReplicatedState, isFo
 /** For a table that was suspended, and whose kernel goes on writing some regions on one leg. */
 export function oneLegEntries(core: ReplicaCore, state: ReplicatedState): Entry[] {
   const forgotten = core.kernelView.forgottenOneLeg(state, core.nodeId);
-  const written = writtenOf(core, state);
+  const written = writtenOf(core, state) ?? core.controls.markable;
   if (written !== null) forgotten.and(written);
   return [...presence(core, state, written), ...giveUp(core, forgotten)];
 }
 
-/** {@link reconnectEntries} would mark all regions, only because no node has read the written ones yet. */
-export function awaitsWritten(core: ReplicaCore, state: ReplicatedState): boolean {
-  const { markable, areMarksDurable } = core.controls;
-  return markable === null && areMarksDurable && !isKnown(core, state) && writtenOf(core, state) === null;
+/** The entries above would doubt all regions, only because this node does not know the written ones yet. */
+export function awaitsWritten(core: ReplicaCore, state: ReplicatedState, hasReconnected: boolean): boolean {
+  const { controls, image, kernelView, parameters, nodeId } = core;
+  if (controls.markable !== null || image?.everDirty.areKnown === true) return false;
+  if (hasReconnected) return controls.areMarksDurable && !isKnown(core, state);
+  if (parameters.labelled !== true || !kernelView.writesOneLeg) return false;
+  return !isKnown(core, state) || (kernelView.oneLeg === null && !state.needReload.has(nodeId));
 }
 
 function unknownMarks(core: ReplicaCore, state: ReplicatedState): Entry[] {

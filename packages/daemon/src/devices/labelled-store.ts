@@ -173,6 +173,17 @@ class LabelledMirror implements LabelledLegs {
     return null;
   }
 
+  /** Reads twice, as {@link findMarkable} does. */
+  async findWritten(regionCount: number): Promise<RegionBitmap | null> {
+    try {
+      for (let reads = 0; reads < 2 && this.users > 0; reads++) await this.copies.read();
+      return this.#written(regionCount);
+    } catch {
+      await sleep(RETRY_MS);
+      return null;
+    }
+  }
+
   readonly findPermit = async (): Promise<string | null> =>
     parseMirrorLine((await this.#findLine()) ?? '')?.log.permit?.slice(PERMIT.length) ?? null;
 

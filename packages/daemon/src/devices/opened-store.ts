@@ -110,6 +110,8 @@ export interface LabelledLegs {
   readonly afterFailedFlush?: AfterFailedFlush;
   /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */
   findMarkable(regionCount?: number): Promise<RegionBitmap | null>;
+  /** Reads the written regions, for a node that knows the mirror's epoch. Null: that has failed. Never rejects. */
+  findWritten(regionCount: number): Promise<RegionBitmap | null>;
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */

@@ -1,10 +1,9 @@
-import { withTimeout } from '@dmlog/base';
 import { ClusteredLog } from '@dmlog/cluster';
 import type { Effects, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import type { SavedLegs } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
-import type { ImageStore, LabelledLegs, Legs } from '../../devices/opened-store.js';
+import type { ImageStore, Legs } from '../../devices/opened-store.js';
 import type { NameLookup } from '../../logs/name-lookup.js';
 import { hasLivePermit, ReconnectGate } from '../../logs/reconnect-gate.js';
 import { LEGS_BY_HAND, newServedCounters, type Served, type SharedLog } from '../../requests/served.js';
@@ -17,11 +16,9 @@ import { IdleKernel } from '../resync/idle-kernel.js';
 import { SharedCopier } from '../resync/shared-copier.js';
 import { clusterStatusOf } from './cluster-status.js';
 import { LegEvents } from './leg-events.js';
+import { MarkableReader } from './markable-reader.js';
 import type { ClusterParts, HostedLog } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
-
-/** RESUME waits for this read, and the kernel repeats a request after 15 s. */
-const MARKABLE_MS_MAX = 5000;
 
 /** A clustered log as one table of this node sees it. Tables share a {@link ReplicaHost}. */
 export class ServedClusteredLog implements Served, HostedLog {
@@ -44,6 +41,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly #events: LegEvents;
   /** Null if its legs are bare, and left to the operator. */
   readonly #gate: ReconnectGate | null;
+  readonly #markable: MarkableReader | undefined;
   #closed = false;
 
   constructor(init: {
@@ -82,12 +80,14 @@ export class ServedClusteredLog implements Served, HostedLog {
         ? undefined
         : new SharedCopier({ host, coordinator, kernel, limits, lostBlocks, reply, logger });
     const labelled = this.store?.labelled;
+    this.#markable =
+      labelled && new MarkableReader(log, labelled, () => host.io.whenServing(() => host.wake()));
     this.#gate =
       labelled === undefined && (coordinator === null || legs?.mayWrite === undefined)
         ? null
         : new ReconnectGate({
             log,
-            prepare: async () => labelled && this.#readMarkable(labelled),
+            prepare: async () => this.#markable?.read(),
             // The log has the parameters of the table that came first.
             isLive: async () => labelled === undefined || hasLivePermit(init.parameters.permit, labelled),
             reply,
@@ -168,6 +168,7 @@ export class ServedClusteredLog implements Served, HostedLog {
       this.#lookup.lookUp();
       const previous = this.host.table?.log;
       this.host.replica.controls.areMarksDurable = this.store?.labelled?.hasDurableMarks === true;
+      this.#markable?.resumes();
       this.host.use(this, this.log.marksUnknown);
       this.#events.begin(previous);
     } else if (view.type === RequestType.GET_SYNC_COUNT && this.#events.takesCount(view.seq, port))
@@ -178,21 +179,6 @@ export class ServedClusteredLog implements Served, HostedLog {
     else if (view.type === RequestType.DTR && this.host.replica.isOwner(this.log)) this.#endMirror();
     this.host.request(this.log, view, port, effects);
     if (effects.destroyed) this.discard();
-  }
-
-  /** After a loss of state this node marks only what its kernel may have marked, so the rest stays unwritten. */
-  async #readMarkable(labelled: LabelledLegs): Promise<void> {
-    const { controls } = this.host.replica;
-    controls.rereadMarkable = null;
-    controls.markable =
-      (await withTimeout(labelled.findMarkable(this.parameters.regionCount), MARKABLE_MS_MAX)) ?? null;
-    controls.rereadMarkable = () => void this.#rereadMarkable(labelled);
-  }
-
-  async #rereadMarkable(labelled: LabelledLegs): Promise<void> {
-    const { host } = this;
-    await this.#readMarkable(labelled);
-    if (host.replica.controls.markable !== null) host.io.whenServing(() => host.wake());
   }
 
   /**
