@@ -51,6 +51,8 @@ interface Finding {
   readonly alive: readonly string[];
   /** False: only flushes were checked, as when the device is being removed. */
   readonly hasLetters: boolean;
+  /** A leg has failed a read. The log takes that event for lost writes, perhaps only after this check. */
+  readonly hasUnread?: boolean;
 }
 
 /** Finds the legs of a local mirror that are complete when its table ends, and puts them on record. */
@@ -155,11 +157,12 @@ export class SurvivorCheck {
     const failed = failedLegs();
     // Without a finding the next table copies from the first leg. That is no safe choice if it has failed.
     const hasFirstFailed = failed.includes(legs.devices[0]?.deviceNumber ?? '');
-    const found = result.found ?? { alive: hasFirstFailed ? this.#flushed : [], hasLetters: false };
+    const found: Finding = result.found ?? { alive: hasFirstFailed ? this.#flushed : [], hasLetters: false };
     const alive = found.alive.filter((number) => !failed.includes(number));
     const table = legs.devices.slice(0, legs.inTable);
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
     const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
+    if (found.hasUnread === true) this.explainByRead();
     // Only an earlier daemon knew which leg has lost writes.
     const isUnexplained =
       disk?.needsTable === 'lost-writes' && survivors.length === table.length && !this.#isOnlyUnread;
@@ -173,7 +176,8 @@ export class SurvivorCheck {
     const devices = legs.devices.map((leg) =>
       isComplete(leg) && !survivors.includes(leg) ? { ...leg, staleSince, isNew: false } : leg,
     );
-    const outlivesFailure = disk?.needsTable === 'lost-writes' && this.#init.hasLogDevice?.() === true;
+    const hasEvent = disk?.needsTable === 'lost-writes' || found.hasUnread === true;
+    const outlivesFailure = hasEvent && this.#init.hasLogDevice?.() === true;
     if (recordFailure === undefined || outlivesFailure) disk?.recordSurvivors({ ...legs, devices });
     else if (devices.some((leg, at) => leg !== legs.devices[at]) && this.#saving === null) {
       const recording = recordFailure({ ...legs, devices });
@@ -211,7 +215,7 @@ export class SurvivorCheck {
       if (device === null) return { alive: flushed, hasLetters: false };
       const seen = await readLegHealth(probe.ask, device, uuid);
       const alive = seen.flatMap(({ deviceNumber, health }) => (hasAllWrites(health) ? deviceNumber : []));
-      return { alive, hasLetters: true };
+      return { alive, hasLetters: true, hasUnread: seen.some(({ health }) => health === 'R') };
     } catch {
       return undefined;
     }
