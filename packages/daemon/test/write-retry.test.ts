@@ -15,6 +15,7 @@ function open(isLone = false) {
     disk,
     isLone: () => isLone,
     hasFailed: false,
+    isWriting: () => true,
     write,
     replyCount,
   });
@@ -39,13 +40,14 @@ it.each([true, false])(
   'makes writes wait for the log, and then wants a table, only for a lone leg: %s',
   (isLone) => {
     const { retry } = open(isLone);
-    const after = (errno: number) => {
+    const after = (errno: number | null) => {
       const effects = new Effects();
-      retry.written(errno);
+      if (errno !== null) retry.written(errno);
       effects.pair(0, 8);
       retry.served(request(RequestType.IS_REMOTE_RECOVERING), 2, effects);
       return { waits: effects.first === 1, needsTable: retry.needsTable };
     };
+    expect(after(null).waits).toBe(isLone);
     expect(after(5)).toEqual({ waits: isLone, needsTable: false });
     expect(after(0)).toEqual({ waits: false, needsTable: isLone });
   },

@@ -1,8 +1,9 @@
+import { alignedBuffer } from '@dmlog/block-device';
 import { openLegs, type SurveyedLeg } from '@dmlog/block-device/internal';
 import { type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
-import { type DiskLog, type RecordedLegs, readImageRecord } from '@dmlog/log';
+import { type DiskLog, type ImageRecord, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
-import type { LabelledLegs, Legs } from '../devices/opened-store.js';
+import type { ImageStore, LabelledLegs, Legs } from '../devices/opened-store.js';
 import { findLegHealth } from '../failover/tables.js';
 import type { MemoryLegs } from '../local-failover/memory-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
@@ -18,8 +19,9 @@ interface HeldTable {
   readonly reply: LateReply;
   readonly uuid: string;
   readonly disk: DiskLog;
+  readonly store?: Pick<ImageStore, 'readImage'> | null;
   readonly legs: Legs | null;
-  readonly memory: Pick<MemoryLegs, 'saved'> | null;
+  readonly memory: Pick<MemoryLegs, 'saved' | 'hasStale'> | null;
   readonly labelled: LabelledLegs | undefined;
   readonly facts: TableFacts;
   /** Absent: the legs' letters cannot be read. */
@@ -41,16 +43,20 @@ export class HeldTableQueries {
   /** The letters as last read. The kernel reads no leg that has failed. */
   #seen: readonly SeenLeg[] = [];
   #isEnding = false;
+  /** A refused log is restored without its image. */
+  readonly #lacksImage: boolean;
+  #record: ImageRecord | null = null;
 
   constructor(table: HeldTable) {
     this.#table = table;
+    this.#lacksImage = table.facts.hasWrongFirst;
   }
 
   #openCopies(): CopiesToStaleLegs {
     const table = this.#table;
     return new CopiesToStaleLegs({
       parameters: table.disk.parameters,
-      legs: table.labelled ?? { survey: () => this.#surveyBare(), readRecord: async () => this.#bareRecord },
+      legs: table.labelled ?? { survey: () => this.#surveyBare(), readRecord: () => this.#bareRecord() },
       openLegs: table.copies.openLegs ?? openLegs,
     });
   }
@@ -127,10 +133,23 @@ export class HeldTableQueries {
   }
 
   /** Rule: an outdated log is never trusted. */
-  get #bareRecord(): RecordedLegs | null {
+  async #bareRecord(): Promise<RecordedLegs | null> {
     const { memory, disk } = this.#table;
-    const [saved = null, record] = [memory?.saved, readImageRecord(disk.image)];
-    if (saved === null) return record;
-    return saved.stamp === undefined ? saved : saved.stamp === record?.stamp ? record : null;
+    const saved = memory?.saved ?? null;
+    if (saved !== null && saved.stamp === undefined) return saved;
+    // A restored log finds its state file only by its uuid, so any other file might outdate the image.
+    if (this.#lacksImage && (saved !== null || memory?.hasStale !== true))
+      this.#record ??= await this.#readRecord();
+    const record = this.#record ?? readImageRecord(disk.image);
+    return saved === null || saved.stamp === record?.stamp ? record : null;
+  }
+
+  #readRecord(): Promise<ImageRecord | null> {
+    const { store, disk } = this.#table;
+    if (store == null) return Promise.resolve(null);
+    const image = alignedBuffer(disk.image.byteLength);
+    return new Promise((resolve) =>
+      store.readImage(image, (error) => resolve(error ? null : readImageRecord(image))),
+    );
   }
 }

@@ -1,7 +1,7 @@
 import { CoreLog, type DirtyLog, DiskLog, type Effects } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import type { Legs } from '../devices/opened-store.js';
+import type { ImageStore, Legs } from '../devices/opened-store.js';
 import type { MemoryLegs } from '../local-failover/memory-legs.js';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
@@ -17,6 +17,7 @@ interface GuardedLog extends LateAnswers {
   readonly uuid: string;
   readonly log: DirtyLog;
   readonly mirror: ServedLegs;
+  readonly store: ImageStore | null;
   readonly legs: Legs | null;
   readonly memory: MemoryLegs | null;
   readonly copies: CopierParts | undefined;
@@ -26,6 +27,7 @@ interface GuardedLog extends LateAnswers {
   readonly step: <Result>(change: (effects: Effects) => Result) => Result;
   /** See `WriteRetryInit`. */
   readonly write: () => boolean;
+  readonly isWriting: () => boolean;
   readonly earlierWrites: (legs: Legs) => Promise<void>;
   /** The kernel has reported a failed copy as done. */
   readonly onHiddenFailure: () => void;

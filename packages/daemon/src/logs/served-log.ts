@@ -162,6 +162,7 @@ export class ServedLog implements Served, IoTable {
     this.#guards = new RequestGuards({
       log: init.log,
       mirror: this.#mirrorLegs,
+      store: this.store,
       legs: this.legs,
       memory: this.#memory,
       copies: init.copies,
@@ -171,6 +172,7 @@ export class ServedLog implements Served, IoTable {
         this.#writeRecordAgain();
         return this.#io.isWriting;
       },
+      isWriting: () => this.#io.isWriting,
       earlierWrites: (legs) => this.#io.earlierWrites(legs),
       onHiddenFailure: () => {
         this.distrust(0, 0);

@@ -12,6 +12,7 @@ interface WriteRetryInit {
   readonly disk: Pick<DiskLog, 'regionCount' | 'hasFailedFlush'>;
   /** The log's device has failed before this process began. */
   readonly hasFailed: boolean;
+  readonly isWriting: () => boolean;
   /** A failed FLUSH would fail the table's writes. */
   readonly isLone: () => boolean;
   /** Writes what a failed write has left. False: no write is under way afterwards. */
@@ -34,11 +35,12 @@ export class WriteRetry {
   readonly #init: WriteRetryInit;
   readonly #waiting: (() => void)[] = [];
   readonly #gate = new WriteGate();
-  #hasFailed: boolean;
+  /** Null: no write of this process has ended. Its first may repeat a write that failed for the previous daemon. */
+  #hasFailed: boolean | null;
 
   constructor(init: WriteRetryInit) {
     this.#init = init;
-    this.#hasFailed = init.hasFailed;
+    this.#hasFailed = init.hasFailed || null;
   }
 
   written(errno: number): void {
@@ -54,8 +56,9 @@ export class WriteRetry {
 
   /** The log has served a request. Its answer may be changed, or put off. */
   served(view: FrameView, port: number, effects: Effects): void {
-    if (!this.#hasFailed) return;
-    if (view.type === RequestType.GET_SYNC_COUNT) this.#delayCount(view.seq, port, effects);
+    if (!(this.#hasFailed ?? this.#init.isWriting())) return;
+    if (view.type === RequestType.GET_SYNC_COUNT && this.#hasFailed)
+      this.#delayCount(view.seq, port, effects);
     else if (effects.reply === ReplyKind.PAIR && this.#init.isLone()) this.#gate.holds(view.type, effects);
   }
 
