@@ -78,7 +78,7 @@ export const ClusterStatus = z.object({
   legTrouble: z.string().nullable().optional(),
   /** True while the nodes halt their mirrors to change the legs. Absent otherwise, and in older daemons. */
   changesLegs: z.boolean().optional(),
-  /** True: this node's labelled table is not known to have the legs that the other nodes use. */
+  /** True: this node's table is not known to have the legs that the other nodes use. */
   hasUnverifiedTable: z.boolean().optional(),
   /**
    * The writer's log device fails: the nodes are `agreeing` to go on, the log is in `memory`, or writes are

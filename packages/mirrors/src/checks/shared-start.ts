@@ -66,25 +66,6 @@ export async function requireAdmitted(name: string, environment: MirrorEnvironme
 }
 
 /**
- * The kernel ignores a failed RESUME, and writes to that table would wait for ever. The other nodes may have grown
- * the mirror during this start.
- *
- * @throws CommandFailure if the group has refused the table. The mirror is removed again.
- */
-export async function requireNotRefused(
-  name: string,
-  uuid: string,
-  connect: () => Connection,
-  environment: MirrorEnvironment,
-): Promise<void> {
-  const logs = (await askStatus(connect))?.status.logs ?? [];
-  const refusal = logs.findLast((log) => log.uuid === uuid)?.cluster?.refusal;
-  if (refusal == null) return;
-  await removeAgain(name, environment);
-  throw new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${refusal}`);
-}
-
-/**
  * Whether a start may have ended before {@link requireVerifiedTable}. With direct reads the device that users open
  * is then missing. Without them only clusterd can tell.
  */
@@ -111,7 +92,7 @@ const askStatus = (connect: () => Connection): Promise<{ readonly status: Daemon
 
 /**
  * The kernel ignores a failed RESUME. A table that clusterd has not compared with the group's legs could read a
- * stale one as soon as this node joins.
+ * stale one as soon as this node joins. Writes to a table that the group has refused would wait for ever.
  *
  * @throws CommandFailure unless clusterd has accepted the table. The mirror is removed again.
  */

@@ -23,9 +23,9 @@ import { type CheckedDevices, checkedDevices, type DeviceFlags, MISSING } from '
 import {
   requireAdmitted,
   requireFounder,
-  requireNotRefused,
   requireSharedLegSupport,
   requireUnserved,
+  requireVerifiedTable,
 } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine } from '../common/shell-line.js';
@@ -150,7 +150,7 @@ export async function createMirror(
   }
   if (checked?.isShared === true) await requireAdmitted(name, environment);
   if (checked?.isShared === true && flags.isDeclared === true)
-    await requireNotRefused(name, log.uuid ?? '', connection, environment);
+    await requireVerifiedTable(name, log.uuid ?? '', connection, environment);
   if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
   if (isDirect) await buildOuter(name, made, environment);
   if (flags.sync === 'sync') await clearBareLegs(name, environment);

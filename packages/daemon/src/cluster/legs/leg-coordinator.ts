@@ -153,9 +153,12 @@ export class LegCoordinator {
     return this.#follower.state.wasVerified;
   }
 
-  /** This node's labelled table was not compared with the group's legs yet, or has to be replaced. */
+  /** This node's table was not compared with the group's legs yet, or has to be replaced. */
   get hasUnverifiedTable(): boolean {
-    return this.devices.labelled !== undefined && this.directive?.off == null && !this.hasVerifiedTable;
+    if (this.directive?.off != null || this.hasVerifiedTable) return false;
+    // A bare table may go live without a comparison, as when this node reaches the disks through other devices.
+    const isDue = this.#follower.state.followed !== null || this.#init.host.replica.mirror === 'resuming';
+    return isDue || this.devices.labelled !== undefined;
   }
 
   /** A leg may have failed on any node. */
