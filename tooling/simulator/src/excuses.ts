@@ -26,6 +26,10 @@ const FORCED = {
     "The kernel acknowledges an fsync that a lone leg fails before its table's first write. After any failed fsync it can write without a mark.",
   'all-written':
     'Only the runtime state knows where such a kernel writes without a mark. If that is lost too, all regions count as written.',
+  'separate-marks':
+    'Without `integrated_flush` the kernel does not repeat marks that a daemon has lost before their FLUSH. All regions count as written.',
+  'outdated-log':
+    'A leg that is forced to start may have data that its log never recorded. All regions count as written, as with an outdated bitmap of md.',
   'default-leg-read':
     'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
 } as const;
@@ -39,8 +43,10 @@ const OPEN = {
   'log-fails-at-start':
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
-  'failed-target': "On one machine, only the first leg is complete after a rebuild's target has failed.",
-  'second-fault': 'I/O may fail from the second fault on, even if a complete leg is left.',
+  'failed-target':
+    "On one machine, only the first leg is complete after a rebuild's target has failed. Reads fail if that leg dies too.",
+  'unrecorded-legs':
+    'With a log in memory, or nameless or stacked legs, I/O fails if the first leg dies during a resync.',
 } as const;
 
 /** The product needs these no more, and harsh seeds are played without them. The other seeds keep their course. */

@@ -32,6 +32,10 @@ export class Harm {
     return this.#sound;
   }
 
+  get isFirstAlone(): boolean {
+    return this.#isFirstAlone;
+  }
+
   sawWhole(legs: readonly Disk[]): void {
     this.#sound = legs;
     this.#mayRebuild = this.#isFirstAlone = this.isWitnessHarmed = this.needsWord = false;

@@ -25,6 +25,7 @@ import { READS_NAME } from './read-device.js';
 import { ReadSites } from './read-site.js';
 import { ROUTES_NAME } from './routes-device.js';
 import type { Site } from './site.js';
+import { mayFailIo, mayLoseBlock } from './sound-legs.js';
 import { Turns } from './turns.js';
 
 const OUTDATED = /\/cluster\/.*\.json$/;
@@ -196,10 +197,11 @@ export class Host implements System, MirrorIo {
     if (!LOST_BLOCKS.test(path)) return;
     const { blocks } = JSON.parse(this.files.get(path) as string) as { blocks: { sector: number }[] };
     for (const region of blocks.map(({ sector }) => sector / REGION_SECTORS)) {
-      if (ledger.badRegions.has(region) && excuse('lost-block')) ledger.lose(region);
+      if (ledger.badRegions.has(region) && mayLoseBlock(this.#site, region) && excuse('lost-block'))
+        ledger.lose(region);
       else
         fail(
-          new SimulationFailure('I6', 'a copy skips a block that has no bad sector', {
+          new SimulationFailure('I6', 'a copy skips a block that a complete leg can read', {
             node: this.nodeId,
             region,
           }),
@@ -318,7 +320,7 @@ export class Host implements System, MirrorIo {
       (parameters.handlesErrors || !excuse('no-handle-errors')) &&
       !(this.#readsFailedDefault(bio) && excuse('default-leg-read')) &&
       (ledger.faultCount - ledger.survivedCount <= 1 ||
-        (this.#site.harm.sound.length > 0 && !excuse('second-fault')))
+        (this.#site.harm.sound.length > 0 && !mayFailIo(this.#site, bio, this.mapper.table?.paths ?? [])))
     )
       throw new SimulationFailure(
         'I/O',

@@ -2,6 +2,7 @@ import { GROWTH_FAULTS_MAX } from '../dead-legs/faults.js';
 import { drawFounderFault } from '../dead-legs/founder-faults.js';
 import { drawLoneLegFault, loneLegOf } from '../dead-legs/lone-leg-faults.js';
 import { drawTargetFault, rebuildTargetOf } from '../dead-legs/target-faults.js';
+import { excuse } from '../excuses.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
@@ -205,8 +206,8 @@ export class LabelFaults {
     if (lacksWitness) for (const disk of harm.sound) harm.hit(disk);
     if (table !== null) table.hasSeenFault = true;
     ledger.isStateLost = true;
-    // A table that is declared without `integrated_flush` may have any marks.
-    if (!parameters.integratedFlush) ledger.isAllWritten = ledger.hasLeftovers = true;
+    if (!parameters.integratedFlush && excuse('separate-marks'))
+      ledger.isAllWritten = ledger.hasLeftovers = true;
   }
 
   /** The disk works again with what it had, unless it is dead. */
