@@ -376,6 +376,8 @@ const STORY_SEEDS = [
   9_030_124,
   // The daemon is upgraded while a lone leg's writes wait for the witness.
   11_200_226,
+  // The dropped leg and the witness return while such writes wait.
+  11_220_154,
   // The first leg fails a read just before the reload of `leg replace`. The other leg stays a source.
   9_200_048,
 ];

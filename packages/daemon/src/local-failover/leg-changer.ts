@@ -147,6 +147,8 @@ export class LegChanger {
     if (!mirror.isLive || recorded === null) return null;
     if (await this.#mayHaveAbandoned(recorded)) await this.abandoned.deviceOf(run, uuid, false);
     if (missingLegs(recorded).length === 0) return null;
+    // The writes of a lone leg wait for the witness then, and a suspend would fail them.
+    if (recorded.inTable === 1 && mirror.labelled?.isSettled === false) return null;
     const found = await this.#returns.find(mirror, recorded);
     const reaches = Object.fromEntries([...found.keys()].map((id) => [id, true]));
     const report = { ...reportOf(recorded), reaches };

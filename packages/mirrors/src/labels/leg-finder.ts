@@ -97,7 +97,9 @@ export class LegFinder {
       if (hasIt(await this.read(deviceNumber))) return deviceNumber;
       tried.add(deviceNumber);
     }
-    const matches = await this.#scan(id, hasIt, hint, tried);
+    // Writes may be waiting for the witness, so its device is tried each time.
+    const witness = cached.find(([, { label }]) => label.leg === id && label.witnessDevice === id)?.[0];
+    const matches = await this.#scan(id, hasIt, witness ?? hint, tried);
     const names = matches.map(({ name }) => name).sort();
     if (names.length > 1 && names.join() !== this.#duplicates) this.#onDuplicates(names);
     if (names.length > 1) this.#duplicates = names.join();
