@@ -378,6 +378,8 @@ const STORY_SEEDS = [
   11_200_226,
   // The dropped leg and the witness return while such writes wait.
   11_220_154,
+  // The first leg has lost its copy of the log. Then the other leg fails, the state is lost, and there is no witness.
+  7_649_637,
   // The first leg fails a read just before the reload of `leg replace`. The other leg stays a source.
   9_200_048,
 ];

@@ -84,7 +84,7 @@ class LabelledMirror implements LabelledLegs {
   /** A device that is being removed shows no table any more, and its log is still to be written. */
   #lastLine = '';
   #isRemoved = false;
-  #lacksFirstLeg = false;
+  #lacksLeg = false;
   /** Other nodes depend on this node's access to the log, whatever legs its own table has. */
   #isShared = false;
   readonly #finder: LabelledDisks['finder'];
@@ -110,8 +110,8 @@ class LabelledMirror implements LabelledLegs {
       ...access,
       assumesUsed: init.assumeUsedDisks === true,
       findLabels: async () => (this.#isShared ? (this.#finder.findLabels?.().catch(() => []) ?? []) : []),
-      // The other legs of a table may be on their way back, with an old log that calls them complete.
-      mayBeOutdated: () => this.hasLostState && this.#lacksFirstLeg,
+      // A leg of the table may be on its way out or back, with an old log that calls it complete.
+      mayBeOutdated: () => this.hasLostState && this.#lacksLeg,
       onFailed: (leg, error) => void this.#failed(leg, error),
       onUnprepared: (legs) => this.onUnprepared(legs),
     });
@@ -326,7 +326,8 @@ class LabelledMirror implements LabelledLegs {
     const numbers = await this.#numbers();
     const labels = await Promise.all(numbers.map((number) => this.#finder.read(number)));
     const legs = numbers.filter((_, i) => labels[i] !== null);
-    this.#lacksFirstLeg = labels[0] === null;
+    // The stand-in beside a lone leg has no label.
+    this.#lacksLeg = (this.afterFailedFlush === 'holds' ? labels : labels.slice(0, 1)).includes(null);
     await Promise.allSettled(legs.map(this.look));
     return legs;
   }

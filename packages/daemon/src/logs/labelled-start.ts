@@ -138,9 +138,12 @@ export class LabelledStart {
   #fail(why: string, effects: Effects): void {
     const { uuid, failover } = this.#mirror;
     const next = failover === null ? `. Then: dmlogctl refresh ${uuid}` : '';
+    const lastResort = this.#disk.hasLostState
+      ? '. If a leg is lost for good and there is no witness, reboot, and start the mirror with dmlogctl up --force'
+      : '';
     this.#logger.error(
       { uuid, mirror: this.#table.dmName },
-      `A NEW TABLE CANNOT BEGIN: ${why}. Writes ${this.#isLone ? 'fail' : 'wait'} until a leg with all data and the witness work${next}`,
+      `A NEW TABLE CANNOT BEGIN: ${why}. Writes ${this.#isLone ? 'fail' : 'wait'} until a leg with all data and the witness work${next}${lastResort}`,
     );
     this.#hold(effects);
   }

@@ -334,9 +334,7 @@ export class LogCopies {
       throw new CopiesError('the legs that can be read have an outdated copy of the log');
     const isUnknown = (this.#known ?? this.epochStore?.reached ?? null) === null;
     if (doubt !== null && isUnknown && this.#access.mayBeOutdated?.() === true)
-      throw new CopiesError(
-        'the first leg cannot be read, and no witness shows that the others have all data',
-      );
+      throw new CopiesError('a leg cannot be read, and no witness shows that the others have all data');
   }
 
   /** A command that starts a mirror has checked the witness itself, and may overrule it. */

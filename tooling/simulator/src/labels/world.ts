@@ -412,6 +412,7 @@ export class LabelWorld implements FaultSite {
       ledger.isLastCopyDead ||
       ledger.isWitnessAhead ||
       (lacksWitness && harm.needsWord && this.hosts.some(asksForReboot)) ||
+      (lacksWitness && harm.needsWord && ledger.isStateLost && lacksLocalLog(host)) ||
       this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
     if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
       return this.#faults.powerCut(false, false);
@@ -486,3 +487,8 @@ export class LabelWorld implements FaultSite {
 
 const asksForReboot = ({ daemon }: LabelHost): boolean =>
   daemon?.running?.status().logs.some(({ cluster }) => cluster?.refusal?.includes('reboot')) === true;
+
+/** singled then asks for a reboot in its log. */
+const lacksLocalLog = ({ daemon }: LabelHost): boolean =>
+  daemon?.running?.status().logs.some((log) => log.cluster === undefined && log.deviceStatus === 'D') ===
+  true;
