@@ -380,6 +380,8 @@ const STORY_SEEDS = [
   11_220_154,
   // The first leg has lost its copy of the log. Then the other leg fails, the state is lost, and there is no witness.
   7_649_637,
+  // The state is lost during a suspend, and the only complete leg is plugged again.
+  11_547_718,
   // The first leg fails a read just before the reload of `leg replace`. The other leg stays a source.
   9_200_048,
 ];

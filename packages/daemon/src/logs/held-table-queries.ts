@@ -91,7 +91,7 @@ export class HeldTableQueries {
     this.#seen = await this.#readLetters().catch(() => this.#seen);
     // Without the gate, "no" sends a write to the first leg alone, unless a leg has failed (dm-raid1.c, do_writes).
     const holdsWrites = legs?.hidesFailures?.() !== true && this.#seen.some(({ health }) => health !== 'A');
-    if (!facts.hasGate && !holdsWrites) return this.#answerUncopied(others.length === 0);
+    if (!facts.hasGate && !holdsWrites) return (await this.#mayCopyLater(others.length === 0)) ? null : true;
     const fallbacks = others.filter((_, at) => (this.#seen[at + 1]?.health ?? 'A') === 'A');
     if (fallbacks.length > 0 && !fallbacks.includes(false)) return true;
     return facts.hasGate ? false : this.#answerWithoutFallback(others.length === 0);
@@ -102,23 +102,22 @@ export class HeldTableQueries {
    * mark. So "no" is the last resort.
    */
   async #answerWithoutFallback(lacksRecord: boolean): Promise<boolean | null> {
-    const { labelled, disk } = this.#table;
-    if (!disk.hasLostState) return false;
+    if (!this.#table.disk.hasLostState) return false;
     if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
-    if (labelled === undefined || this.#isEnding) return false;
-    if ((await labelled.findSources().catch(() => [])).length === 0) return null;
-    // That leg may have recovered since the copy was tried.
-    return lacksRecord && (await labelled.readRecord().catch(() => null)) !== null ? null : false;
+    return (await this.#mayCopyLater(lacksRecord)) ? null : false;
   }
 
   /**
    * "Yes" risks a stale read, and "no" an unlogged write. So I/O waits for the log and a complete leg, until a
-   * suspend waits for that I/O.
+   * suspend waits for that I/O. A leg that is back as another device needs such a suspend, whose PRESUSPEND may have
+   * gone to an earlier daemon.
    */
-  async #answerUncopied(lacksRecord: boolean): Promise<true | null> {
+  async #mayCopyLater(lacksRecord: boolean): Promise<boolean> {
     const { labelled, disk } = this.#table;
-    if (labelled === undefined || this.#isEnding || !disk.hasLostState) return true;
-    return lacksRecord || (await labelled.findSources().catch(() => [])).length === 0 ? null : true;
+    if (labelled === undefined || this.#isEnding || !disk.hasLostState) return false;
+    if ((await labelled.findSources().catch(() => [])).length === 0) return true;
+    // That leg may have recovered since the copy was tried.
+    return lacksRecord && (await labelled.readRecord().catch(() => null)) !== null;
   }
 
   async #readLetters(): Promise<readonly SeenLeg[]> {
