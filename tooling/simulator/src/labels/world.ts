@@ -30,6 +30,7 @@ import type { Machine } from './site.js';
 const GOAL_STEPS_MAX = 12_000;
 /** A daemon looks each 10 s, and tries a device that it could not read again after 10 s. */
 const WITNESS_BACK_MS_MAX = 21_000;
+const WAKE_STEPS = 2500;
 /** So often, in steps, the operator looks at a mirror that is not whole after the faults. */
 const OPERATOR_STEPS = 200;
 /** After a day a daemon takes back a leg that failed too often. */
@@ -384,7 +385,9 @@ export class LabelWorld implements FaultSite {
       this.random.begin(++this.stepNumber);
       if (withOperator && round % (OPERATOR_STEPS * length) === 0)
         await this.#help(this.random.pick(this.hosts));
-      if (withOperator && round === (GOAL_STEPS_MAX * length) >> 1) this.#wakeKernels();
+      // Repeated, because there may be fewer free regions than idle kernels.
+      const late = round - ((GOAL_STEPS_MAX * length) >> 1);
+      if (withOperator && late >= 0 && late % WAKE_STEPS === 0) this.#wakeKernels();
       await this.#step();
     }
   }
