@@ -97,7 +97,11 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'labels',
     name: 'caches: forget the survivors under a held table',
     seed: 7_411_186,
-    given: UNCOPIED_HELD_READS,
+    // The first variant fails reads by itself, so the second excuses those.
+    given: [
+      UNCOPIED_HELD_READS,
+      change('tooling/simulator/src/dead-legs/sound-legs.ts', 'if (!recordsLegs(site)) return', 'return'),
+    ],
   },
   {
     ...EARLY_FULL_COUNT,
