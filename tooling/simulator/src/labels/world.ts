@@ -491,7 +491,8 @@ export class LabelWorld implements FaultSite {
 const asksForReboot = ({ daemon }: LabelHost): boolean =>
   daemon?.running?.status().logs.some(({ cluster }) => cluster?.refusal?.includes('reboot')) === true;
 
-/** singled then asks for a reboot in its log. */
-const lacksLocalLog = ({ daemon }: LabelHost): boolean =>
+/** singled trusts no copy of the log while a leg of its table is lost, and asks for a reboot. */
+const lacksLocalLog = ({ daemon, mapper }: LabelHost): boolean =>
+  mapper.table?.paths.some(({ works, isStandIn }) => !works && !isStandIn) === true &&
   daemon?.running?.status().logs.some((log) => log.cluster === undefined && log.deviceStatus === 'D') ===
-  true;
+    true;
