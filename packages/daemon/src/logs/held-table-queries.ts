@@ -4,6 +4,7 @@ import { type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
 import { type DiskLog, type ImageRecord, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { ImageStore, LabelledLegs, Legs } from '../devices/opened-store.js';
+import { readStoredRecord } from '../devices/stored-record.js';
 import { findLegHealth } from '../failover/tables.js';
 import type { MemoryLegs } from '../local-failover/memory-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
@@ -146,9 +147,6 @@ export class HeldTableQueries {
   #readRecord(): Promise<ImageRecord | null> {
     const { store, disk } = this.#table;
     if (store == null) return Promise.resolve(null);
-    const image = alignedBuffer(disk.image.byteLength);
-    return new Promise((resolve) =>
-      store.readImage(image, (error) => resolve(error ? null : readImageRecord(image))),
-    );
+    return readStoredRecord(store, alignedBuffer(disk.image.byteLength));
   }
 }

@@ -1,11 +1,12 @@
 import { randomInt } from 'node:crypto';
 import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@dmlog/cluster';
 import { type NodeState, Presence } from '@dmlog/cluster/internal';
-import { type Effects, type ImageRecord, type LogParameters, ReplyKind, readImageRecord } from '@dmlog/log';
+import { type Effects, type ImageRecord, type LogParameters, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import type { LabelledLegs, LogDevices } from '../../devices/opened-store.js';
 import { mirrorOf } from '../../devices/opened-store.js';
+import { readStoredRecord } from '../../devices/stored-record.js';
 import { DeviceIo } from '../../logs/device-io.js';
 import { Unanswered } from '../../requests/pending-requests.js';
 import { sharedRecord } from '../../state/runtime-state.js';
@@ -362,10 +363,7 @@ export class ReplicaHost {
     const [store, { image }] = [this.#current?.store, this.replica];
     if (store == null || image === null) return null;
     this.#head ??= this.#parts.allocateImage(Math.min(HEAD_BYTES_MAX, image.imageBytes));
-    const bytes = this.#head;
-    return new Promise((resolve) =>
-      store.readImage(bytes, (error) => resolve(error ? null : readImageRecord(bytes))),
-    );
+    return readStoredRecord(store, this.#head);
   }
 
   hurryReload(): void {
