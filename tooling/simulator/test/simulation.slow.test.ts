@@ -370,8 +370,6 @@ const STORY_SEEDS = [
   1_120_001,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
-  // The new disk of `leg replace` fails before its label is read, and the first of three legs has bad sectors.
-  11_516_089,
   // The daemon restarts under a held table whose first leg is dead.
   9_030_124,
   // The daemon is upgraded while a lone leg's writes wait for the witness.
@@ -388,6 +386,8 @@ const STORY_SEEDS = [
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.
   { seed: 1_121_038, without: ['failed-target', 'unrecorded-legs'] },
+  // The new disk of `leg replace` fails before its label is read, and the first of three legs has bad sectors.
+  { seed: 11_516_089, without: ['failed-target'] },
 ] as const;
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
