@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
-import { statSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { readFile, writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { PACKAGE_DIRECTORY } from './constants.js';
@@ -25,14 +26,16 @@ export const appPath = (name: Program): string => `${PACKAGE_DIRECTORY}/../../ap
 
 /** Once for each build, guests are spared from compiling the programs: see program-start.ts. */
 export async function compilePrograms(): Promise<void> {
-  const changedAt = (path: string) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  const isStale = (name: Program) => {
-    const base = builtPath(name).replace(/\.cjs$/, '');
-    return changedAt(`${base}.cache`) <= changedAt(appPath(name));
-  };
-  const run = (name: Program) =>
-    promisify(execFile)(process.execPath, [builtPath(name), '--version'], {
-      env: { ...process.env, DMLOG_LAB_COMPILE: '1' },
-    });
-  await Promise.all(COMPILED.filter(isStale).map(run));
+  await Promise.all(COMPILED.map(compile));
+}
+
+/** Compares digests, not times: turbo restores the compiled code of an older build as a new file. */
+async function compile(name: Program): Promise<void> {
+  const stamp = builtPath(name).replace(/cjs$/, 'sha256');
+  const digest = createHash('sha256').update(await readFile(appPath(name))).digest('hex');
+  if (digest === (await readFile(stamp, 'utf8').catch(() => null))) return;
+  await promisify(execFile)(process.execPath, [builtPath(name), '--version'], {
+    env: { ...process.env, DMLOG_LAB_COMPILE: '1' },
+  });
+  await writeFile(stamp, digest);
 }
