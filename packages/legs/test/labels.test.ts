@@ -102,6 +102,11 @@ describe('the layout', () => {
     expect(isLayout(layout)).toBe(true);
     expect(bytes - legBytesOf(layout)).toSatisfy((left: number) => left >= 0 && left < 1 << 20);
   });
+
+  it('has larger regions on larger disks, up to 4 MiB', () => {
+    const regionKib = (tib: number): number => layoutFor(tib * 2 ** 40).regionSectors / 2;
+    expect([1, 2, 4, 8, 12, 1024].map(regionKib)).toEqual([512, 512, 1024, 2048, 4096, 4096]);
+  });
 });
 
 describe('the labels of a mirror', () => {

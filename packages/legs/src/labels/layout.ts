@@ -29,8 +29,8 @@ const DATA_ALIGNMENT_BYTES = 4 * MIB;
 /** The bitmaps have room for so many times the regions. */
 const ROOM = 4;
 const REGION_SECTORS_DEFAULT = 1024;
-/** Regions get larger where there would be more: a start reads both bitmaps of every leg. */
-const REGIONS_WANTED_MAX = 2 ** 24;
+/** Regions get larger where there would be more: each start, reload and upgrade goes through all bitmaps. */
+const REGIONS_WANTED_MAX = 2 ** 22;
 const REGIONS_MAX = 2 ** 30;
 
 export const regionCountOf = ({ lengthSectors, regionSectors }: Omit<Layout, 'dataOffsetSectors'>): number =>
