@@ -18,6 +18,7 @@ export {
   waitUntil,
   withTimeout,
 } from './async.js';
+export { compareText, isAllZeros } from './compare.js';
 export { errorText, isOwnFault, plainErrorText, systemCode } from './errors.js';
 export { linkOf, namesIn, readBootId, removeFile, textIn, writeWhole } from './files.js';
 export { BYTES_MAX_DEFAULT, type FileLimit, FileLimitError, readLimitedFile } from './limited-file.js';

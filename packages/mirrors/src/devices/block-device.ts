@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { realpath, stat } from 'node:fs/promises';
+import { isAllZeros } from '@dmlog/base';
 import {
   alignedBuffer,
   blkidSignatures,
@@ -198,7 +199,7 @@ export async function examine(source: ImageSource, path: string): Promise<Conten
   const { head, tail } = await endsOf(source);
   const known = contentOf({ sizeBytes: source.sizeBytes, sectorBytes: source.blockBytes, head, tail });
   if (known.isLog) return known;
-  const isZeros = [head, tail].every((bytes) => bytes.every((byte) => byte === 0));
+  const isZeros = [head, tail].every(isAllZeros);
   const digest = isZeros ? {} : { digest: createHash('sha256').update(head).update(tail).digest('hex') };
   if (known.signatures.some(({ id }) => id !== '')) return { ...known, ...digest };
   const signatures = [...known.signatures, ...(await blkidSignatures(path))];

@@ -1,6 +1,6 @@
 /** Puts labels on disks, and takes them away. */
 
-import { SECTOR_BYTES } from '@dmlog/base';
+import { isAllZeros, SECTOR_BYTES } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
 import { openDirectDisk } from '@dmlog/block-device/internal';
 import {
@@ -51,10 +51,10 @@ export function wipeDisk(device: Disk, label: Label): Promise<boolean> {
       [Math.max(start, end - MIB), end],
     );
   return withDisk(number, async (disk) => {
-    const [buffer, zeros] = [alignedBuffer(MIB), alignedBuffer(MIB)];
+    const buffer = alignedBuffer(MIB);
     const isZeros = (from: number, length: number): Promise<boolean> =>
       disk.read(buffer.subarray(0, length), from).then(
-        () => Buffer.compare(buffer.subarray(0, length), zeros.subarray(0, length)) === 0,
+        () => isAllZeros(buffer.subarray(0, length)),
         () => false,
       );
     let hasData = false;
@@ -66,7 +66,7 @@ export function wipeDisk(device: Disk, label: Label): Promise<boolean> {
         hasData ||=
           at > 0 ||
           Buffer.compare(buffer.subarray(0, COPY_BLOCK_BYTES), protectionOf(sectorsOf(device))) !== 0;
-        await disk.write(zeros.subarray(0, length), at);
+        await disk.write(buffer.subarray(0, length).fill(0), at);
       }
     for (const at of samplePositions(sizeBytes)) hasData ||= !(await isZeros(wholeBlocks(at), SAMPLE_BYTES));
     return hasData;

@@ -1,6 +1,6 @@
 /** The labelled disks that a command finds, and what it may do with each. */
 
-import { forEachLimited } from '@dmlog/base';
+import { compareText, forEachLimited } from '@dmlog/base';
 import { nodePathsOf } from '@dmlog/block-device';
 import { isWitness, type Label, LogCopies, sortLabels } from '@dmlog/legs/internal';
 import type { ImageRecord } from '@dmlog/log';
@@ -36,7 +36,7 @@ export async function scanDisks(environment: MirrorEnvironment): Promise<Scan> {
     else if (reading?.kind === 'damaged') unusable.push(`${path} ${DAMAGED_LABEL}`);
     else if (reading?.kind === 'newer') unusable.push(`${path} ${newerLabel(reading.version)}`);
   });
-  return { disks: disks.sort((a, b) => a.path.localeCompare(b.path)), unusable: unusable.sort() };
+  return { disks: disks.sort((a, b) => compareText(a.path, b.path)), unusable: unusable.sort() };
 }
 
 export const pathsOf = (disks: readonly FoundDisk[]): string => disks.map(({ path }) => path).join(' and ');

@@ -1,7 +1,7 @@
 /** Scans for labels on the block devices of this machine. */
 
 import { readdir, stat } from 'node:fs/promises';
-import { timeoutsByKey } from '@dmlog/base';
+import { compareText, timeoutsByKey } from '@dmlog/base';
 import { deviceNumberOf, holdersOf } from '@dmlog/block-device';
 import { findLeg, type NamedLeg, readAttribute, stackedDevicesOf } from '@dmlog/block-device/internal';
 import { type Dmsetup, parseLines } from '@dmlog/device-mapper';
@@ -68,7 +68,7 @@ export async function topDevices(): Promise<BlockDevice[]> {
       return device === null || device.isStandIn || isHeld ? [] : { ...device, deviceNumber };
     }),
   );
-  return found.flat().sort((a, b) => a.name.localeCompare(b.name));
+  return found.flat().sort((a, b) => compareText(a.name, b.name));
 }
 
 /** Whether I/O of the device may wait for a daemon of dmlog. True if that cannot be determined. */
