@@ -51,3 +51,14 @@ it('the count of events in the notes of a disk log is no fact', () => {
   log.setDaemonValues(firstEvents({ name: 'm', events: 0x301 }));
   expect(new TableFacts(log)).toMatchObject({ rightFirst: null, wasWhole: false });
 });
+
+it.each([true, false])(
+  'the next daemon knows whether the record was current before a held table: %s',
+  (isOnRecord) => {
+    const log = newLog();
+    const facts = new TableFacts(log);
+    facts.former = { legs: null, isOnRecord };
+    facts.recordHeld(false);
+    expect(new TableFacts(log).former.isOnRecord).toBe(isOnRecord);
+  },
+);

@@ -15,6 +15,7 @@ const LOST_WRITES = 0x400;
 const STALE_FIRST = 0x800;
 const HELD = 0x1000;
 const GATE_OPEN = 0x2000;
+const FORMER_ON_RECORD = 0x4000;
 const HAS_EVENTS = 0x8000;
 const EVENTS_SHIFT = 16;
 const EVENTS = 0xffff_0000 | HAS_EVENTS;
@@ -44,8 +45,8 @@ export class TableFacts {
    * daemon.
    */
   readonly unread: string[] = [];
-  /** Not kept for the next daemon. */
-  former: FormerTable = { legs: null };
+  /** The next daemon gets only `isOnRecord`, and only of a table that has to be replaced. */
+  former: FormerTable;
   readonly #gate = new WriteGate();
   readonly #log: CoreLog | null;
   /** Caches the log's word, because {@link guard} reads it for every request. */
@@ -55,6 +56,7 @@ export class TableFacts {
   constructor(log: CoreLog | null) {
     this.#log = log;
     this.#word = log?.daemonValues[1] === 0 ? log.daemonValues[0] : 0;
+    this.former = { legs: null, isOnRecord: (this.#word & FORMER_ON_RECORD) !== 0 };
   }
 
   #record(word: number): void {
@@ -126,14 +128,18 @@ export class TableFacts {
     if (rightFirst == null && absent === undefined)
       return areOthersComplete ? this.recordHeld(true) : undefined;
     this.absent = absent;
-    this.#record(
+    this.#recordRefusal(
       (rightFirst ?? 0) | (absent === undefined ? 0 : STALE_FIRST) | (areOthersComplete ? HOLDS_WRITES : 0),
     );
   }
 
   /** `areLegsEqual`: the kernel may read any leg. */
   recordHeld(areLegsEqual: boolean): void {
-    this.#record(HELD | (areLegsEqual ? HOLDS_WRITES : 0));
+    this.#recordRefusal(HELD | (areLegsEqual ? HOLDS_WRITES : 0));
+  }
+
+  #recordRefusal(word: number): void {
+    this.#record(word | (this.former.isOnRecord === true ? FORMER_ON_RECORD : 0));
   }
 
   recordWhole(): void {
