@@ -109,7 +109,11 @@ describe('the plan of a resync', () => {
 
   it('never lets the kernel write a stale first leg alone', async () => {
     const end = (isFirstSource: boolean) =>
-      new OnDemandRebuild({ recordFirstAlone: async () => false }).end(false, isFirstSource ? [0] : [1]);
+      new OnDemandRebuild({ recordFirstAlone: async () => false }).decide(
+        false,
+        isFirstSource ? [0] : [1],
+        [0],
+      );
     expect([(await end(true))?.mode, (await end(false))?.mode]).toEqual([
       ResyncMode.KERNEL,
       ResyncMode.HALTED,

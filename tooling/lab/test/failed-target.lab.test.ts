@@ -1,5 +1,5 @@
 import { RequestType } from '@dmlog/protocol';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { disk } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { DATA_AT, LabelledRig, withoutReloads } from './labelled-rig.js';
@@ -19,8 +19,8 @@ const writeAt = (position: number): string =>
 const KINDS = ['bare', 'labelled'] as const;
 type Kind = (typeof KINDS)[number];
 
-/** Legs a and b are complete, and c is being rebuilt. */
-async function beginRebuild(kind: Kind) {
+/** Legs a and b are complete, and c is being rebuilt. `prepare` runs before c is added. */
+async function beginRebuild(kind: Kind, prepare = 'true') {
   const disks = { a: disk('16M'), b: disk('16M'), c: disk('16M') };
   const rig = await LabelledRig.boot(lab(), { ...disks, log: disk('1M') });
   await rig.wrap('a', 'b', 'c');
@@ -33,7 +33,7 @@ async function beginRebuild(kind: Kind) {
   await rig.becomes('complete', 'complete');
   await rig.daemon.set({ resyncRateMax: RATE });
   const dataAt = kind === 'bare' ? 0 : DATA_AT;
-  await rig.machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
+  await rig.machine.run(`dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct && ${prepare}`);
   await rig.ctl('leg add m /dev/mapper/c --no-wait');
   const legsWithBlockAt = (position: number): string[] =>
     Object.entries(disks).flatMap(([name, leg]) =>
@@ -42,13 +42,16 @@ async function beginRebuild(kind: Kind) {
   return { rig, machine: rig.machine, legsWithBlockAt };
 }
 
-describe.for(KINDS)('a %s mirror loses the target of a rebuild, and writes its first leg alone', (kind) => {
+describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
   it('both sources are complete after the drop, and the first may die', async () => {
     const { rig, machine, legsWithBlockAt } = await beginRebuild(kind);
     await withoutReloads(machine, async () => {
       await rig.kill('c');
-      await machine.run(writeAt(UNCOPIED));
+      await machine.run(`(${writeAt(UNCOPIED)} && touch /run/written) >/dev/null 2>&1 &`);
+      const reached = kind === 'bare' ? ['a'] : ['a', 'b'];
+      await expect.poll(() => legsWithBlockAt(UNCOPIED), SLOW).toEqual(reached);
     });
+    await vi.waitFor(() => machine.run('test -e /run/written'), SLOW);
     await rig.daemon.process.waitFor('IS DEAD', SLOW.timeout);
     const log = (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
     expect(log?.legs?.slice(0, 2).map(({ state }) => state)).toEqual(['complete', 'complete']);
@@ -79,4 +82,18 @@ describe.for(KINDS)('a %s mirror loses the target of a rebuild, and writes its f
     expect(legsWithBlockAt(UNCOPIED)).toEqual(['a', 'b', 'c']);
     await machine.powerCut();
   });
+});
+
+it('a labelled mirror reads its second source if the first leg dies, and the target fails only writes', async () => {
+  const { rig, machine } = await beginRebuild('labelled', writeAt(UNCOPIED));
+  const read = `dd if=/dev/mapper/m-dmlog-writes bs=4k count=1 iflag=direct skip=${UNCOPIED / BLOCK.length}`;
+  await withoutReloads(machine, async () => {
+    await rig.failWrites('c');
+    expect((await machine.run(read)).stdout).toBe(`${BLOCK}`);
+    await rig.kill('a');
+    expect((await machine.run(read)).stdout).toBe(`${BLOCK}`);
+  });
+  await machine.run(`${writeAt(0)} conv=fsync`);
+  expect((await machine.run(read)).stdout).toBe(`${BLOCK}`);
+  await machine.powerCut();
 });

@@ -71,6 +71,7 @@ export class LabelledRig {
 
   /** It fails reads, writes and flushes. */
   kill = (name: string) => this.#exchange(name, `${this.#line(name, 'flakey')} 0 3600`);
+  failWrites = (name: string) => this.#exchange(name, `${this.#line(name, 'flakey')} 0 3600 1 error_writes`);
   heal = (name: string) => this.#exchange(name, this.#line(name, 'linear'));
   delay = (name: string, ms: number) => this.#exchange(name, `${this.#line(name, 'delay')} ${ms}`);
 

@@ -382,12 +382,20 @@ const STORY_SEEDS = [
   11_547_718,
   // The first leg fails a read just before the reload of `leg replace`. The other leg stays a source.
   9_200_048,
+  // The new disk of `leg replace` fails before its label is read, and the first of three legs has bad sectors.
+  11_516_089,
+  // A table begins whose first leg and target are dead. Its last leg serves the reads.
+  7_696_193,
+  // The only source is pulled behind a stale first leg. No read reaches the target.
+  11_300_249,
+  // The daemon is upgraded under a held table. The next table has both sources.
+  7_516_124,
+  // A target fails, and a request for the letters is lost.
+  11_517_070,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.
   { seed: 1_121_038, without: ['failed-target', 'unrecorded-legs'] },
-  // The new disk of `leg replace` fails before its label is read, and the first of three legs has bad sectors.
-  { seed: 11_516_089, without: ['failed-target'] },
 ] as const;
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 

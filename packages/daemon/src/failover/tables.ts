@@ -69,6 +69,15 @@ export async function findLegHealth(run: Dmsetup, uuid: string): Promise<SeenLeg
   return device === null ? [] : readLegHealth(run, device, uuid);
 }
 
+/** A {@link findLegHealth} for one table that searches the device only once. */
+export function legHealthReader(run: Dmsetup, uuid: string): () => Promise<SeenLeg[]> {
+  let device: LiveDevice | null = null;
+  return async () => {
+    device ??= await deviceOf(run, uuid);
+    return device === null ? [] : readLegHealth(run, device, uuid);
+  };
+}
+
 /**
  * Gives the mirror a table with these legs. False if another process is changing the device.
  *

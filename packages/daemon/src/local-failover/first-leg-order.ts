@@ -8,13 +8,21 @@ import {
   legsWithout,
   type SeenLeg,
   without,
+  withStaleSecond,
 } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
+import { isComplete } from '@dmlog/log/internal';
 import { byLabels, type LegSearch, requireSameDisks } from '../failover/leg-search.js';
 import { putBack, putFirst, reloadWithLegs, surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { failsTest, isReadable } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
+
+/** Rule: stale legs are read last. A bare mirror keeps its order, which may be all that tells its legs apart. */
+export const inTableOrder = <Leg extends Pick<RecordedLeg, 'staleSince'>>(
+  { labelled }: WatchedMirror,
+  legs: readonly Leg[],
+): readonly Leg[] => (labelled === undefined ? legs : withStaleSecond(legs, isComplete));
 
 /** Returns the reload that puts a complete leg first. Null: no such leg is present. */
 export async function planCompleteFirst(

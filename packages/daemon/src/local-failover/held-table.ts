@@ -1,6 +1,7 @@
 /** Chooses the replacement for a held table of a labelled mirror. Such a table has taken no write. */
 
 import type { SurveyedLeg } from '@dmlog/block-device/internal';
+import { withStaleSecond } from '@dmlog/legs/internal';
 import type { ImageRecord, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { isComplete, RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
 import type { LabelledLegs } from '../devices/opened-store.js';
@@ -42,8 +43,9 @@ export async function withSourceFirst(
   labelled: Pick<LabelledLegs, 'look' | 'findSources'>,
 ): Promise<Place[] | null> {
   const sources = await labelled.findSources().catch(() => []);
-  const ordered = sourceFirst(table, (leg) => sources.some(({ identity }) => identity === leg.identity));
-  if (ordered !== null) return ordered;
+  const isSource = (leg: SurveyedLeg): boolean => sources.some(({ identity }) => identity === leg.identity);
+  const ordered = sourceFirst(table, isSource);
+  if (ordered !== null) return withStaleSecond(ordered, isSource);
   for (const leg of sources) {
     const found = await labelled.look(leg.deviceNumber ?? '').catch(() => null);
     // A disk that was plugged again may have lost its cache. That is left to `refresh`.

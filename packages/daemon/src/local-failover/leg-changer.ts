@@ -33,7 +33,7 @@ import { byLabels, type LegSearch } from '../failover/leg-search.js';
 import { logAdded, logDropped } from '../failover/messages.js';
 import { readLegHealth, reloadWithLegs, waitsWithMissingLeg, withLogInMemory } from '../failover/tables.js';
 import { AbandonedTable } from './abandoned-table.js';
-import { planCompleteFirst, withUnreadLast } from './first-leg-order.js';
+import { inTableOrder, planCompleteFirst, withUnreadLast } from './first-leg-order.js';
 import { LegReturns } from './leg-returns.js';
 import { failsTest, flushLeg } from './probe-legs.js';
 import { lacksDevice, type WatchedMirror } from './watched-mirror.js';
@@ -158,7 +158,8 @@ export class LegChanger {
     const legs = next.used.map((leg) => found.get(leg.id) ?? leg);
     const back = legs.slice(recorded.inTable);
     const reload = async () =>
-      !watch.isSuspect && reloadWithLegs(run, device, uuid, legs, () => this.#returns.verify(back));
+      !watch.isSuspect &&
+      reloadWithLegs(run, device, uuid, inTableOrder(mirror, legs), () => this.#returns.verify(back));
     if (!(await this.#withLock(mirror, reload))) return watch.isSuspect ? null : RETRY_MS;
     logAdded({ uuid, name: mirrorNameOf(device.name), logger }, back);
     return null;
@@ -248,7 +249,7 @@ export class LegChanger {
     mirror.failures.settle(true);
     this.isDropping = true;
     const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
-    const legs = next.used;
+    const legs = inTableOrder(mirror, next.used);
     if (!(await this.#withLock(mirror, () => reloadWithLegs(run, device, uuid, legs)))) return BUSY_MS;
     this.#step(next, emptyReport());
     const gone = without(legsOfRecord(recorded).used, next.used);

@@ -1,6 +1,6 @@
 import { alignedBuffer } from '@dmlog/block-device';
 import { openLegs, type SurveyedLeg } from '@dmlog/block-device/internal';
-import { type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
+import { legReadNext, type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
 import { type DiskLog, type ImageRecord, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { ImageStore, LabelledLegs, Legs } from '../devices/opened-store.js';
@@ -95,6 +95,8 @@ export class HeldTableQueries {
     if (!facts.hasGate && !holdsWrites) return (await this.#mayCopyLater(others.length === 0)) ? null : true;
     const fallbacks = others.filter((_, at) => (this.#seen[at + 1]?.health ?? 'A') === 'A');
     if (fallbacks.length > 0 && !fallbacks.includes(false)) return true;
+    // Rule: stale legs are read last. The kernel asks again if that leg fails too.
+    if (others[legReadNext(this.#seen) - 1] === true) return true;
     return facts.hasGate ? false : this.#answerWithoutFallback(others.length === 0);
   }
 

@@ -151,6 +151,7 @@ export class ServedLog implements Served, IoTable {
             mirror: this.#mirrorLegs,
             legs: this.legs,
             otherTables: this.#otherTables,
+            probe: init.survivorProbe,
             onFailed: () => this.#copyFailed(),
             onTableNeeded: () => this.#onTableNeeded(this),
             logger: init.logger,

@@ -331,7 +331,7 @@ export class Copier implements ServedCopier {
       return true;
     }
     // An idle kernel does not ask again. So it waits until it is known that the daemon can copy.
-    if (this.#onDemand.isEnding || (isDaemonCopying(this.#state) && typeof this.#legs === 'string'))
+    if (this.#onDemand.isDeciding || (isDaemonCopying(this.#state) && typeof this.#legs === 'string'))
       return false;
     effects.pair(0, 0);
     return true;
@@ -354,7 +354,8 @@ export class Copier implements ServedCopier {
       else reply(seq, port, Errno.EAGAIN);
     }
     const isWanted = copiesQueried(this.#state) && (this.#inUse === 'yes' || this.#queries.length > 0);
-    if (!isWanted || this.#onDemand.isEnding) return this.#closeLegs();
+    if (!isWanted) return this.#closeLegs();
+    if (this.#onDemand.isDeciding) return;
     const legs = this.#legs;
     if (legs === 'closed') void this.#open();
     if (typeof legs === 'string' || this.#isHeld || this.#last !== null) return;
@@ -368,18 +369,18 @@ export class Copier implements ServedCopier {
   #copyOnDemand(legs: OpenLegs): void {
     const usable = this.#onDemand.usable(legs);
     for (const { region } of this.#queries) {
-      if (usable === null) return this.#endOnDemand(true);
+      if (usable === null) return this.#cannotCopy(true);
       this.#runs.beginUrgent(region, usable);
     }
   }
 
-  /** See {@link OnDemandRebuild.end}. */
-  #endOnDemand(hasSource: boolean): void {
+  /** See {@link OnDemandRebuild.decide}. */
+  #cannotCopy(hasSource: boolean): void {
     const { log, whenServed } = this.#init;
-    if (!this.#isOnDemand || this.#onDemand.isEnding) return;
-    void this.#onDemand.end(hasSource, this.#state.legs).then((state) =>
+    if (!this.#isOnDemand || this.#onDemand.isDeciding) return;
+    void this.#onDemand.decide(hasSource, this.#state.legs, this.awaitedRegions).then((state) =>
       whenServed(() => {
-        this.#onDemand.isEnding = false;
+        this.#onDemand.isDeciding = false;
         if (log.state === 'live' && state !== null) this.plan(state);
         this.#advance();
       }),
@@ -417,7 +418,7 @@ export class Copier implements ServedCopier {
     whenServed(() => {
       if (legs === null && copiesQueried(this.#state) && !this.#isClosed) {
         this.#giveUp();
-        this.#endOnDemand(false);
+        this.#cannotCopy(false);
         const isHalted = this.#state.mode === ResyncMode.HALTED;
         this.#report.notOpened(error, isHalted);
         if (isHalted) onFailed();
@@ -458,7 +459,7 @@ export class Copier implements ServedCopier {
     this.#report.failed(failure);
     onFailed();
     if (failure.kind !== 'read') return;
-    if (this.#queries.some(({ region }) => region >= from && region < to)) this.#endOnDemand(false);
+    if (this.#queries.some(({ region }) => region >= from && region < to)) this.#cannotCopy(false);
     // If the source is dead, the kernel has to see that itself: it then holds writes, and does not fail
     // them. The read avoids this run, where there may be just a bad sector.
     void wakeKernel(from > 0 ? 0 : log.regionCount - 1, () => !this.#isClosed);

@@ -22,7 +22,9 @@ import { type ImageSubject, isComplete, judgeRecord } from '@dmlog/log/internal'
 import { mayWriteLegs } from '../devices/live-mirror.js';
 import type { Legs } from '../devices/opened-store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
+import { legHealthReader } from '../failover/tables.js';
 import type { ServedLegs } from '../local-failover/served-legs.js';
+import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
 import type { OnDemandInit } from './on-demand-rebuild.js';
@@ -38,6 +40,8 @@ export interface LocalResyncInit
   readonly mirror: ServedLegs;
   /** Null for a log in memory. */
   readonly legs: Legs | null;
+  /** Absent: the legs' letters cannot be read. */
+  readonly probe: SurvivorProbe | undefined;
   /** The logs of the mirror's other tables. */
   readonly otherTables: () => readonly Served[];
 }
@@ -78,6 +82,7 @@ export class LocalResync {
         return true;
       },
       arePulled,
+      readLetters: init.probe && legHealthReader(init.probe.ask, init.uuid),
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>
         wakeMirror(

@@ -1,9 +1,11 @@
 import { withTimeout } from '@dmlog/base';
-import { ResyncMode, type ResyncState } from '@dmlog/legs/internal';
+import { areReadLast, legReadNext, ResyncMode, type ResyncState, type SeenLeg } from '@dmlog/legs/internal';
 import type { OpenLegs } from './running-copies.js';
 
 /** All I/O of the mirror waits for the record, and so does the reload that drops a failed leg. */
 const RECORD_MS_MAX = 2000;
+/** A status takes two requests, and the kernel repeats a lost one after 15 s. */
+const LETTERS_MS_MAX = 35_000;
 
 export interface OnDemandInit {
   /**
@@ -13,17 +15,18 @@ export interface OnDemandInit {
   readonly recordFirstAlone: () => Promise<boolean>;
   /** Whether the disks at these places in the table are gone. Never rejects. Absent: that is unknown. */
   readonly arePulled?: (places: readonly number[]) => Promise<boolean>;
+  readonly readLetters?: (() => Promise<readonly SeenLeg[]>) | undefined;
 }
 
 /**
  * The failed legs of a rebuild in mode `ON_DEMAND`, and the end of that mode. A source may miss a copy, as it has
- * all acknowledged data anyway. A stale leg may not: the kernel could read it.
+ * all acknowledged data anyway. A stale leg may only if the kernel would not read it.
  */
 export class OnDemandRebuild {
   /** Places in the table of legs that have failed a write. The next daemon finds them again by itself. */
   readonly failed: number[] = [];
-  /** {@link end} is under way. */
-  isEnding = false;
+  /** {@link decide} is under way. */
+  isDeciding = false;
   readonly #init: OnDemandInit;
   /** The kernel cannot take over, or need not. So each copy tries the failed stale legs again. They may have recovered. */
   #retriesStale = false;
@@ -54,7 +57,7 @@ export class OnDemandRebuild {
     return isExcused;
   }
 
-  /** The region's copy is good for one answer, and the region stays out of sync. */
+  /** The next query of the region is answered with "in sync", and the region stays out of sync. */
   allowOnce(region: number): void {
     this.#allowed.add(region);
   }
@@ -65,15 +68,47 @@ export class OnDemandRebuild {
   }
 
   /**
-   * Returns the state for a kernel that waits for a region which cannot be copied. The kernel takes over once only
-   * the first leg is recorded as complete. If that cannot be recorded, it has to write all legs, and the mode stays:
-   * null. But without a readable source it would then read a stale leg. It never takes over with a stale leg first,
-   * and need not if the failed stale legs were pulled: it cannot read those.
+   * Returns the state for a kernel that waits for regions which cannot be copied. Null: the mode stays. The kernel may
+   * use them without a copy while its next read would go to a leg with the data (rule: stale legs are read last). It
+   * asks again after a failed read.
    */
-  async end(hasSource: boolean, sources: readonly number[]): Promise<ResyncState | null> {
-    const { recordFirstAlone, arePulled } = this.#init;
-    this.isEnding = true;
+  async decide(
+    hasSource: boolean,
+    sources: readonly number[],
+    regions: readonly number[],
+  ): Promise<ResyncState | null> {
+    this.isDeciding = true;
     const targets = this.failed.filter((place) => !sources.includes(place));
+    const needsLetters = hasSource ? areReadLast(targets, sources) : !sources.includes(0);
+    const seen = needsLetters && regions.length > 0 ? await this.#readLetters() : [];
+    const stale = [...seen.keys()].filter((place) => place > 0 && !sources.includes(place));
+    if (stale.length === 0) return this.#end(hasSource, sources, targets);
+    const next = legReadNext(seen);
+    // Once a leg has failed, the kernel holds each write to a region that is out of sync (dm-raid1.c, do_writes).
+    if (hasSource ? stale.includes(next) : next !== 0) return { mode: ResyncMode.KERNEL, legs: this.failed };
+    const needsCopy = !areReadLast(stale, sources) || (next === 0 && !sources.includes(0));
+    if (hasSource && needsCopy) return this.#end(true, sources, targets);
+    for (const region of regions) this.allowOnce(region);
+    return null;
+  }
+
+  /** Empty: they cannot be read. */
+  async #readLetters(): Promise<readonly SeenLeg[]> {
+    const reading = this.#init.readLetters?.().catch(() => []);
+    return (reading && (await withTimeout(reading, LETTERS_MS_MAX))) ?? [];
+  }
+
+  /**
+   * The kernel takes over once only the first leg is recorded as complete. If that cannot be recorded, it has to write
+   * all legs, and the mode stays: null. But without a readable source it would then read a stale leg. It never takes
+   * over with a stale leg first, and need not if the failed `targets` were pulled: it cannot read those.
+   */
+  async #end(
+    hasSource: boolean,
+    sources: readonly number[],
+    targets: readonly number[],
+  ): Promise<ResyncState | null> {
+    const { recordFirstAlone, arePulled } = this.#init;
     const areGone =
       hasSource && arePulled !== undefined && (await withTimeout(arePulled(targets), RECORD_MS_MAX)) === true;
     const isRecorded = !areGone && (await withTimeout(recordFirstAlone(), RECORD_MS_MAX)) === true;

@@ -2,6 +2,7 @@
 
 import type { ImageRecord } from '@dmlog/log';
 import { isComplete, sourceFirst } from '@dmlog/log/internal';
+import { withStaleSecond } from '../read-order.js';
 import { absentOf, doubtOf } from './epochs.js';
 import type { Label } from './label.js';
 
@@ -49,7 +50,7 @@ export function planLabelledStart(
   const forced = isForced
     ? (sourceFirst(available, ({ identity }) => identity === label.leg) ?? available)
     : [];
-  const legs = complete ?? forced;
+  const legs = complete === null ? forced : isClustered ? complete : withStaleSecond(complete, isComplete);
   if (legs.length === 0) {
     const absent = record.devices.filter(isComplete).flatMap(({ identity }) => identity ?? []);
     return { kind: 'stale', absent };

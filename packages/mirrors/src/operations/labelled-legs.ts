@@ -10,7 +10,7 @@ import {
   withLegs,
 } from '@dmlog/device-mapper';
 import { isClustered } from '@dmlog/device-mapper/internal';
-import { covers, type Label, legBytesOf } from '@dmlog/legs/internal';
+import { covers, type Label, legBytesOf, withStaleSecond } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes, requireLabelFit } from '../checks/new-legs.js';
@@ -218,11 +218,9 @@ async function reloadLocal(
   });
   const first = kept.find(({ isSource }) => isSource);
   if (first === undefined) throw noSource(name);
-  const places = [
-    first,
-    ...kept.filter((leg) => leg !== first),
-    ...(added === null ? [] : [{ ...first, device: added.number }]),
-  ];
+  const others = kept.filter((leg) => leg !== first);
+  if (added !== null) others.push({ ...first, device: added.number, isSource: false });
+  const places = withStaleSecond([first, ...others], ({ isSource }) => isSource);
   if (places.length < 2) throw refusal(`${name} would have only one working leg`, ExitCode.NOT_DONE);
   // Only a new log forgets a stale leg, and copies all written regions to a new leg.
   const leaving = legs.find(({ identity, state }) => identity === old?.identity && state === 'complete');

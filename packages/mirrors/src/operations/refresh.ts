@@ -3,12 +3,14 @@ import {
   allTables,
   type ChangeLines,
   completeLegsFirst,
+  hasLostWrites,
   legsIn,
   parseMirrorLine,
   parseMirrorStatus,
   type Reload,
   readDevice,
   reloadMirrors,
+  withLegs,
 } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
@@ -19,6 +21,7 @@ import {
   resumeCommand,
   withHealthyFirst,
 } from '@dmlog/device-mapper/internal';
+import { withStaleSecond } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, shellQuote, switchLines } from '../common/shell-line.js';
 import { askSources, refusalOf } from '../environment/daemon-requests.js';
@@ -105,7 +108,17 @@ async function orderLabelled(
   const complete = legsIn(line).flatMap(({ device }, i) =>
     known.some(({ deviceNumber, state }) => deviceNumber === device && state === 'complete') ? i : [],
   );
-  return [withHealthyFirst(line, letters, complete)];
+  const sound = letters.flatMap((leg, at) =>
+    complete.includes(at) && !hasLostWrites(leg) ? leg.device : [],
+  );
+  const legs = legsIn(withHealthyFirst(line, letters, complete));
+  return [
+    withLegs(
+      line,
+      withStaleSecond(legs, ({ device }) => sound.includes(device)),
+      true,
+    ),
+  ];
 }
 
 function liveLogOf(line: string, logs: readonly LogStatus[]): LogStatus | undefined {

@@ -16,6 +16,7 @@ export function mayLoseBlock(site: Site, region: number): boolean {
 
 /** For I/O that has failed after several faults, under a table with these paths. */
 export function mayFailIo(site: Site, { isWrite }: Bio, [first, ...others]: readonly DiskPath[]): boolean {
+  if ('layout' in site.parameters) return false;
   if (!recordsLegs(site)) return excuse('unrecorded-legs');
   const { sound, isFirstAlone } = site.harm;
   const isHarmed = (path?: DiskPath): boolean =>

@@ -265,7 +265,7 @@ export class Mirror {
     if (anyLeg) {
       const good = this.#places.filter((one) => this.#errorTypes[one] === 0);
       if (good.length === 0) return this.#io.ended(bio, false);
-      if (this.legs.readsAny || !good.includes(leg)) leg = this.#io.random.pick(good);
+      if (this.legs.readsAny || !good.includes(leg)) leg = this.#chooseOther(good);
     } else if (this.#errorTypes[leg] !== 0) return this.#io.ended(bio, false);
     this.legs.io.read(leg, bio, (ok) => {
       if (ok) return this.#io.ended(bio, true);
@@ -274,6 +274,14 @@ export class Mirror {
       if (this.#validLeg >= 0) this.map(bio);
       else this.#io.ended(bio, false);
     });
+  }
+
+  /** choose_mirror() goes backwards from the default leg. Both cases draw a number, so that seeds keep their course. */
+  #chooseOther(good: readonly number[]): number {
+    const any = this.#io.random.pick(good);
+    return this.legs.readsAny
+      ? any
+      : (good.findLast((leg) => leg < this.defaultLeg) ?? (good.at(-1) as number));
   }
 
   *#doWrites(writes: readonly Bio[]): Body {

@@ -94,7 +94,7 @@ export class LabelWorld implements FaultSite {
     this.#options = options;
     this.story = options.story;
     this.parameters = parameters;
-    this.harm = new Harm(parameters.clustered);
+    this.harm = new Harm(parameters.clustered, !parameters.clustered);
     this.random = random;
     drawFrom(random.next);
     setWorldClock(() => this.nowMs);
