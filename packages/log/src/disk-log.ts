@@ -465,7 +465,7 @@ export class DiskLog extends CoreLog {
 
   /** The write of `runs` has ended. `errno` 0: it is on stable media. Else its blocks' content is unknown. */
   written(errno: number, effects: Effects): void {
-    if (errno !== 0) this.#drain.writeFailed = true;
+    this.#drain.writeEnded(errno, this.#legRecord.areSurvivorsDue);
     const isNextDue = this.#writes.ended(errno, effects);
     if (isNextDue) this.#writes.beginMarks(effects);
     else if (this.#core.draining) this.#drain.advance(effects);

@@ -1,6 +1,7 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
 export { countWithin } from './dirty-log.js';
+export { writesPastFailedLog } from './disk/leg-record.js';
 export {
   adoptBits,
   BITMAP_OFFSET,

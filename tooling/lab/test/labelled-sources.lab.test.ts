@@ -194,3 +194,26 @@ describe('a labelled table that has no log', () => {
     await machine.powerCut();
   });
 });
+
+it('two of three legs stay complete if the witness fails during the drop of the other', async () => {
+  const rig = await LabelledRig.boot(lab(), {
+    a: disk('16M'),
+    b: disk('16M'),
+    c: disk('16M'),
+    w: disk('2M'),
+  });
+  await rig.wrap('a', 'b', 'c', 'w');
+  await rig.ctl('create m /dev/mapper/a /dev/mapper/b /dev/mapper/c --witness /dev/mapper/w');
+  // No resync may end, or a stale leg would become complete again.
+  await rig.daemon.set({ resyncRateMax: 4096, lazyClearMs: 600_000 });
+  await rig.machine.run(`for mib in 8 6 4 2 0; do ${WRITE} seek=$((256 * mib)); done`);
+  await rig.failWrites('w');
+  await rig.kill('a');
+  const write = await rig.machine.start(`sh -c '${WRITE} seek=2560'`);
+  await rig.daemon.process.waitFor('log device cannot be written', SLOW.timeout);
+  await rig.heal('w');
+  expect(await write.exited).toBe(0);
+  const log = (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
+  expect(log?.legs?.map(({ state }) => state)).toEqual(['complete', 'complete', 'missing']);
+  await rig.machine.powerCut();
+});

@@ -2,7 +2,7 @@ import { withTimeout } from '@dmlog/base';
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { hasAllWrites } from '@dmlog/legs/internal';
 import type { DiskLog, RecordedLeg, RecordedLegs } from '@dmlog/log';
-import { isComplete } from '@dmlog/log/internal';
+import { isComplete, writesPastFailedLog } from '@dmlog/log/internal';
 import { passesFlush } from '../failover/leg-probe.js';
 import type { LegSearch } from '../failover/leg-search.js';
 import { deviceOf, readLegHealth } from '../failover/tables.js';
@@ -114,7 +114,9 @@ export class SurvivorCheck {
 
   /** The kernel may have written the first leg alone, as after a failed FLUSH. */
   get #mayFirstBeAhead(): boolean {
-    return this.#unknown === 'all' || this.#init.disk?.hasFailedFlush === true || this.#init.mayLackLetters();
+    const { disk } = this.#init;
+    const isUnlogged = disk !== null && writesPastFailedLog(disk.parameters, disk.hasFailedFlush);
+    return this.#unknown === 'all' || isUnlogged || this.#init.mayLackLetters();
   }
 
   /**

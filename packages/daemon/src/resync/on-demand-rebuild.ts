@@ -1,11 +1,10 @@
 import { withTimeout } from '@dmlog/base';
 import { areReadLast, legReadNext, ResyncMode, type ResyncState, type SeenLeg } from '@dmlog/legs/internal';
+import { STATUS_MS_MAX } from '../leg-health/end-check.js';
 import type { OpenLegs } from './running-copies.js';
 
 /** All I/O of the mirror waits for the record, and so does the reload that drops a failed leg. */
 const RECORD_MS_MAX = 2000;
-/** A status takes two requests, and the kernel repeats a lost one after 15 s. */
-const LETTERS_MS_MAX = 35_000;
 
 export interface OnDemandInit {
   /**
@@ -95,7 +94,7 @@ export class OnDemandRebuild {
   /** Empty: they cannot be read. */
   async #readLetters(): Promise<readonly SeenLeg[]> {
     const reading = this.#init.readLetters?.().catch(() => []);
-    return (reading && (await withTimeout(reading, LETTERS_MS_MAX))) ?? [];
+    return (reading && (await withTimeout(reading, STATUS_MS_MAX))) ?? [];
   }
 
   /**

@@ -15,7 +15,9 @@ export class Drain {
   /** The legs could not be asked to flush, or did not answer in time. Their regions stay dirty. */
   legsFailed = false;
   /** The image cannot be written: the drain begins no further write. */
-  writeFailed = false;
+  #writeFailed = false;
+  /** The write under way began before the drain. */
+  #isWriteEarlier = false;
   #untilMs = -1;
   readonly #waitSuspend = new Waiters();
   readonly #core: DiskCore;
@@ -36,9 +38,16 @@ export class Drain {
     core.draining = true;
     this.#untilMs = -1;
     this.legsFailed = false;
-    this.writeFailed = core.doubts.refused;
+    this.#writeFailed = core.doubts.refused;
+    this.#isWriteEarlier = core.shadow.isWriting;
     core.retryAtMs = 0;
     this.advance(effects);
+  }
+
+  /** The survivors get an attempt of their own: a write that fails for lack of a witness still reaches the legs. */
+  writeEnded(errno: number, areSurvivorsDue: boolean): void {
+    this.#writeFailed ||= errno !== 0 && !(this.#isWriteEarlier && areSurvivorsDue);
+    this.#isWriteEarlier = false;
   }
 
   /** The kernel has repeated POSTSUSPEND. */
@@ -63,7 +72,7 @@ export class Drain {
     if ((core.lazy.count > 0 || (core.doubts.marksUnknown && !core.doubts.staysDirty)) && !this.legsFailed) {
       return this.#release.flushSuspended(effects);
     }
-    if (this.writeFailed || !(core.shadow.hasMarks || core.shadow.hasClears)) return this.end(effects);
+    if (this.#writeFailed || !(core.shadow.hasMarks || core.shadow.hasClears)) return this.end(effects);
     if (core.shadow.hasMarks) this.#writes.beginMarks(effects);
     else this.#writes.beginClears(effects);
   }

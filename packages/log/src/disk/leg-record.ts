@@ -1,9 +1,17 @@
 import { type RecordedLegs, readImageRecord, writeImageRecord } from '../image-record.js';
 import { changeLegs, isCopying, stopTrackingLegs, wholeLegs } from '../image-subject.js';
+import type { LogParameters } from '../parameters.js';
 import type { DiskCore } from './disk-core.js';
 
 /** The record lies in the first sector. */
 const HEAD_BYTES = 512;
+
+/**
+ * Whether the kernel may write one leg alone after a failed FLUSH. A labelled table with several legs has
+ * `handle_errors`, and begins only once its record is written.
+ */
+export const writesPastFailedLog = ({ labelled }: LogParameters, hasFailedFlush: boolean): boolean =>
+  hasFailedFlush && labelled !== true;
 
 /**
  * The record of legs in block 0 of the image, and its way to the log device (rule: a stale leg is on record
@@ -37,6 +45,11 @@ export class LegRecord {
   /** The last change is on stable media. */
   get isWritten(): boolean {
     return this.#newLegs === null && !this.#writingLegs;
+  }
+
+  /** No write has carried the survivors yet. */
+  get areSurvivorsDue(): boolean {
+    return this.#hasSurvivors && this.#newLegs !== null;
   }
 
   /** The next write must carry this record. */
@@ -79,8 +92,8 @@ export class LegRecord {
   #stageLoss(): void {
     const { doubts, log, shadow } = this.#core;
     const record = readImageRecord(shadow.image);
-    // After a failed FLUSH the kernel may write one leg alone.
-    const isNamed = (this.awaitsVerdict || this.#hasSurvivors) && !doubts.flushFailed;
+    const isNamed =
+      (this.awaitsVerdict || this.#hasSurvivors) && !writesPastFailedLog(log.parameters, doubts.flushFailed);
     const tracksLegs = isNamed && (record?.tracksLegs === true || doubts.tracksAgain);
     doubts.tracksAgain = tracksLegs && this.#hasSurvivors;
     this.#core.commit();

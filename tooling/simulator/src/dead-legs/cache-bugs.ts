@@ -1,3 +1,4 @@
+import { STALE_LEGS_LAST } from '../labels/variants.js';
 import {
   change,
   EARLY_COUNT,
@@ -101,6 +102,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     given: [
       UNCOPIED_HELD_READS,
       change('tooling/simulator/src/dead-legs/sound-legs.ts', 'if (!recordsLegs(site)) return', 'return'),
+      ...STALE_LEGS_LAST,
     ],
   },
   {

@@ -12,7 +12,7 @@ import {
   meetsGrowth,
 } from '../dead-legs/parameters.js';
 import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from '../dead-legs/target-faults.js';
-import { familyOf, listsNodes, meetsAllFaults } from '../families.js';
+import { familyOf, isInBand, listsNodes, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
@@ -94,6 +94,9 @@ const meetsPartitions = (seed: number): boolean => seed > 8_660_100 && seed <= 8
 const meetsMediaFaults = (seed: number): boolean =>
   (seed > 7_690_000 && seed <= 7_700_000) || (seed > 8_690_000 && seed <= 8_700_000);
 
+/** These seeds have three legs and a witness that fails often, so that the log fails during drops. */
+const failsWitnesses = (seed: number): boolean => isInBand(seed, 550_000, 570_000);
+
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
 
@@ -120,7 +123,9 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       regionSectors: REGION_SECTORS,
     },
     ...(meetsGrowth(seed) ? { firstRegionCount: 3 } : {}),
-    legCount: random.pick(meetsDrops(seed) || meetsRebuilds(seed) ? [3, 3, 3] : [2, 2, 3]),
+    legCount: random.pick(
+      meetsDrops(seed) || meetsRebuilds(seed) || failsWitnesses(seed) ? [3, 3, 3] : [2, 2, 3],
+    ),
     hotRegions: [
       ...new Set(
         Array.from({ length: regionCount }, (_, i) => random.below(meetsGrowth(seed) ? i + 1 : regionCount)),
@@ -157,6 +162,9 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     labelFaults: [
       ...(meetsReloads(seed) ? (['replace', 'replace', 'reload', 'reload'] as const) : []),
       ...(losesStates(seed) ? (['loseState', 'loseState'] as const) : []),
+      ...(failsWitnesses(seed)
+        ? (['failWitness', 'failWitness', 'failWitness', 'cutPath', 'unplug'] as const)
+        : []),
       ...lostStateFaultsOf(seed),
       ...(['cutPath', 'repair', 'powerCut'] as const),
       ...[...FAULTS, clustered ? ('crash' as const) : ('move' as const)].flatMap(weighted),

@@ -218,3 +218,16 @@ export const REMOVED_BY_HAND = [
     await startLabelled(`,
   ),
 ];
+
+/** Labelled tables are ordered and judged like bare ones. */
+export const STALE_LEGS_LAST = [
+  change('legs/src/read-order.ts', 'const others =', 'isComplete = () => true; const others ='),
+  change('legs/src/read-order.ts', 'target > 0 &&', 'false &&'),
+  change('tooling/simulator/src/dead-legs/harm.ts', 'if (!this.#readsTargetsLast) ', ''),
+  change(
+    'tooling/simulator/src/dead-legs/sound-legs.ts',
+    "if ('layout' in site.parameters) return false;",
+    '',
+  ),
+  change('tooling/simulator/src/kernel/mirror.ts', 'return this.legs.readsAny', 'return true'),
+];
