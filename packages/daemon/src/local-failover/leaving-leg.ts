@@ -14,7 +14,7 @@ export interface LeavingLegInit {
 }
 
 /**
- * Records a complete leg as stale before a command loads a table without it (rule: a stale leg is on record
+ * Records a leg as stale before a command loads a table without it (rule: a stale leg is on record
  * first). That table could not be relied on for it: the kernel acknowledges fsyncs even if RESUME fails.
  */
 export class LeavingLeg {
@@ -38,19 +38,21 @@ export class LeavingLeg {
     return { ...legs, devices };
   }
 
-  /** The caller holds the table lock. False: the record cannot be written, or no complete leg would be left. */
+  /**
+   * The caller holds the table lock. False: the record cannot be written, or no complete leg would be left. A stale leg
+   * needs this too: its record may not be written yet, or its rebuild may end.
+   */
   async outdate(identity: string): Promise<boolean> {
     const { disk, mirror } = this.#init;
     const { recorded } = mirror;
     if (recorded === null || !mirror.isLive) return false;
     const leaving = recorded.devices.find((leg) => leg.identity === identity && isComplete(leg));
-    if (leaving === undefined) return true;
     const staleSince = Math.floor(Date.now() / 1000);
     // The next table forgets a new leg, where it would wait for any other stale one.
     const devices = recorded.devices.map((leg) =>
       leg === leaving ? { ...leg, staleSince, isNew: true } : leg,
     );
-    this.#identity = mirror.isInSync ? identity : null;
+    if (leaving !== undefined) this.#identity = mirror.isInSync ? identity : null;
     disk.hasLeavingLeg = true;
     this.restoreAfterCommand();
     return mirror.record({ ...recorded, devices });

@@ -223,9 +223,9 @@ async function reloadLocal(
   const places = withStaleSecond([first, ...others], ({ isSource }) => isSource);
   if (places.length < 2) throw refusal(`${name} would have only one working leg`, ExitCode.NOT_DONE);
   // Only a new log forgets a stale leg, and copies all written regions to a new leg.
-  const leaving = legs.find(({ identity, state }) => identity === old?.identity && state === 'complete');
-  const isNew = added !== null || leaving === undefined;
-  if (leaving !== undefined) await outdateLeg(mirror.connect(), mirror.line.log.uuid, leaving.identity);
+  const leaving = legs.find(({ identity, state }) => identity === old?.identity && state !== 'missing');
+  const isNew = added !== null || leaving?.state !== 'complete';
+  if (leaving?.identity != null) await outdateLeg(mirror.connect(), mirror.line.log.uuid, leaving.identity);
   const line = parseMirrorLine(text) as MirrorLine;
   const args = isNew ? [...line.log.args, 'sync'] : line.log.args;
   const next = withLegs(formatMirrorLine({ ...line, log: { ...line.log, args } }), places, true);

@@ -603,6 +603,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'false',
   },
   {
+    name: 'a failed leg is replaced before it is stale on record',
+    seed: 7_647_142,
+    on: 'labels',
+    file: 'packages/mirrors/src/operations/labelled-legs.ts',
+    find: 'leaving?.identity != null',
+    replace: "leaving?.state === 'complete'",
+  },
+  {
     name: 'a pulled target leaves only the first leg complete',
     seed: 7_610_582,
     on: 'labels',

@@ -114,7 +114,7 @@ export const SETTLED_LATER = change(
 
 export const WITHOUT_OUTDATE = change(
   'mirrors/src/operations/labelled-legs.ts',
-  'if (leaving !== undefined)',
+  'if (leaving?.identity != null)',
   'if (false)',
 );
 
