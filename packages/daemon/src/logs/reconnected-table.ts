@@ -5,13 +5,14 @@ import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { EndCheck } from '../leg-health/end-check.js';
 import type { LegFailover } from '../local-failover/leg-failover.js';
 import type { Served } from '../requests/served.js';
+import { checkHeldTable, type HeldTableCheckInit } from './held-table-check.js';
 import { hasLivePermit, ReconnectGate } from './reconnect-gate.js';
 import { checkForUnloggedWrites, type TableWithoutState } from './unlogged-writes.js';
 
 /** The kernel repeats a request after 15 s. */
 const WAIT_MS_MAX = 10_000;
 
-interface ReconnectedTableInit extends TableWithoutState {
+interface ReconnectedTableInit extends TableWithoutState, HeldTableCheckInit {
   readonly failover: Pick<LegFailover, 'askStatus'> | null;
   readonly otherTables: () => readonly Served[];
 }
@@ -21,6 +22,7 @@ export class ReconnectedTable {
   readonly #init: ReconnectedTableInit;
   readonly #gate: ReconnectGate;
   readonly #unlogged: EndCheck<boolean>;
+  readonly #held: EndCheck<void>;
   #statusRequests = 0;
 
   constructor(init: ReconnectedTableInit) {
@@ -28,6 +30,7 @@ export class ReconnectedTable {
     const isAlone = (): boolean => otherTables().every(({ log }) => log.state !== 'resuming');
     this.#init = init;
     this.#unlogged = checkForUnloggedWrites(init);
+    this.#held = checkHeldTable(init);
     this.#gate = new ReconnectGate({
       ...init,
       log: disk,
@@ -54,7 +57,10 @@ export class ReconnectedTable {
     const { disk, reply, whenServed } = this.#init;
     const { type, seq } = view;
     if (type === RequestType.STATUS_INFO) this.#statusRequests++;
-    if (type === RequestType.POSTSUSPEND && this.#unlogged.defers(seq, port)) {
+    if (
+      type === RequestType.POSTSUSPEND &&
+      (this.#unlogged.defers(seq, port) || this.#held.defers(seq, port))
+    ) {
       effects.later();
       return true;
     }

@@ -37,7 +37,7 @@ export const askingPermits = (run: Dmsetup, connect: () => Connection): Dmsetup 
   );
 
 /**
- * Has the daemon record a complete leg as stale. Call it under the table lock, and reload the table without that
+ * Has the daemon record a leg as stale. Call it under the table lock, and reload the table without that
  * leg. An older daemon records it when that table begins.
  */
 export const outdateLeg = (connection: Connection, log?: string, leg?: string | null): Promise<unknown> =>

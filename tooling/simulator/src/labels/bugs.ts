@@ -611,6 +611,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: "leaving?.state === 'complete'",
   },
   {
+    name: 'a table that is held after a lost state ends without a check',
+    seed: 11_478_017,
+    on: 'all faults and labels',
+    file: 'packages/daemon/src/logs/held-table-check.ts',
+    find: '&& !isInherited',
+    replace: '&& false',
+  },
+  {
     name: 'a pulled target leaves only the first leg complete',
     seed: 7_610_582,
     on: 'labels',
