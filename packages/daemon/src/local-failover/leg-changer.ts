@@ -36,7 +36,7 @@ import { AbandonedTable } from './abandoned-table.js';
 import { inTableOrder, planCompleteFirst, withUnreadLast } from './first-leg-order.js';
 import { LegReturns } from './leg-returns.js';
 import { failsTest, flushLeg } from './probe-legs.js';
-import { lacksDevice, type WatchedMirror } from './watched-mirror.js';
+import { lacksDevice, mayAwaitWitness, type WatchedMirror } from './watched-mirror.js';
 
 /** The delay after a reload that failed. */
 export const RETRY_MS = 2000;
@@ -147,8 +147,7 @@ export class LegChanger {
     if (!mirror.isLive || recorded === null) return null;
     if (await this.#mayHaveAbandoned(recorded)) await this.abandoned.deviceOf(run, uuid, false);
     if (missingLegs(recorded).length === 0) return null;
-    // The writes of a lone leg wait for the witness then, and a suspend would fail them.
-    if (recorded.inTable === 1 && mirror.labelled?.isSettled === false) return null;
+    if (mayAwaitWitness(mirror)) return null;
     const found = await this.#returns.find(mirror, recorded);
     const reaches = Object.fromEntries([...found.keys()].map((id) => [id, true]));
     const report = { ...reportOf(recorded), reaches };

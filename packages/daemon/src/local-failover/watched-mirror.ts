@@ -71,3 +71,7 @@ export interface WatchedMirror {
 /** The mirror goes on without a leg or without its log device, so the failover looks at it every few seconds. */
 export const lacksDevice = ({ recorded, memory }: WatchedMirror): boolean =>
   recorded !== null && (missingLegs(recorded).length > 0 || memory?.saved?.failedLog !== undefined);
+
+/** The writes of a lone leg wait until the others have left the epoch, and a suspend would fail them. */
+export const mayAwaitWitness = ({ recorded, labelled }: WatchedMirror): boolean =>
+  recorded?.inTable === 1 && (labelled?.isSettled === false || (labelled?.members?.length ?? 0) > 1);

@@ -619,6 +619,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '&& false',
   },
   {
+    name: 'a leg is taken back before it has begun to leave the epoch',
+    seed: 11_551_056,
+    on: 'all faults and labels',
+    file: 'packages/daemon/src/local-failover/watched-mirror.ts',
+    find: '?? 0) > 1',
+    replace: '?? 0) < 0',
+  },
+  {
     name: 'a pulled target leaves only the first leg complete',
     seed: 7_610_582,
     on: 'labels',
