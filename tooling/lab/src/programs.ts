@@ -32,7 +32,9 @@ export async function compilePrograms(): Promise<void> {
 /** Compares digests, not times: turbo restores the compiled code of an older build as a new file. */
 async function compile(name: Program): Promise<void> {
   const stamp = builtPath(name).replace(/cjs$/, 'sha256');
-  const digest = createHash('sha256').update(await readFile(appPath(name))).digest('hex');
+  const digest = createHash('sha256')
+    .update(await readFile(appPath(name)))
+    .digest('hex');
   if (digest === (await readFile(stamp, 'utf8').catch(() => null))) return;
   await promisify(execFile)(process.execPath, [builtPath(name), '--version'], {
     env: { ...process.env, DMLOG_LAB_COMPILE: '1' },
