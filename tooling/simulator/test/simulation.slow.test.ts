@@ -392,6 +392,8 @@ const STORY_SEEDS = [
   7_516_124,
   // A target fails, and a request for the letters is lost.
   11_517_070,
+  // All states and a leg are lost without a witness. The mirror becomes whole after a late reboot.
+  12_549_639,
   // A leg is back when the lone table begins, and then the witness fails. Writes wait.
   11_551_056,
   // The state, a leg and the witness are lost. The third leg stays a source for the bad sector of the first.

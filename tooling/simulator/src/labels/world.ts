@@ -82,6 +82,7 @@ export class LabelWorld implements FaultSite {
   /** Since the last fault of a medium. A new start may put another leg first, and no read meets a bad sector. */
   #wasClosed = false;
   /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
+  #firstRebootStep: number | null = null;
   #isRingForming: boolean;
   /** Of earlier boots. */
   #requests = 0;
@@ -381,7 +382,9 @@ export class LabelWorld implements FaultSite {
   async #reach(left: () => string | null, withOperator: boolean): Promise<void> {
     const { length } = this.hosts;
     for (let round = 1; left() !== null; round++) {
-      if (round > GOAL_STEPS_MAX * length) throw new SimulationFailure('I3', left() as string);
+      // The operator may reboot late, and the repairs begin only then.
+      const spent = Math.min(round, this.stepNumber - (this.#firstRebootStep ?? -1));
+      if (spent > GOAL_STEPS_MAX * length) throw new SimulationFailure('I3', left() as string);
       this.random.begin(++this.stepNumber);
       if (withOperator && round % (OPERATOR_STEPS * length) === 0)
         await this.#help(this.random.pick(this.hosts));
@@ -417,8 +420,10 @@ export class LabelWorld implements FaultSite {
       (lacksWitness && harm.needsWord && this.hosts.some(asksForReboot)) ||
       (lacksWitness && harm.needsWord && ledger.isStateLost && lacksLocalLog(host)) ||
       this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
-    if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
+    if (lacksSource && harm.sound.length === 0 && random.chance(0.2)) {
+      this.#firstRebootStep ??= this.stepNumber;
       return this.#faults.powerCut(false, false);
+    }
     if (!mapper.isOpen || mapper.isBusy || this.hosts.some(({ command }) => command !== null)) return;
     if (this.#tooShort() !== null && this.#unfinished() === null && random.chance(0.5))
       return operator.grow(host, parameters.regionCount);
