@@ -357,7 +357,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'stale legs may be the only members',
     seed: 7_700_448,
-    given: [UNCOPIED_HELD_READS, WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, WITHOUT_SOURCES],
+    given: [
+      ...STALE_LEGS_LAST,
+      UNCOPIED_HELD_READS,
+      WITHOUT_WAIT,
+      CHECK_BEFORE_DROPS,
+      ...EARLY_WRITTEN,
+      WITHOUT_SOURCES,
+    ],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
@@ -427,7 +434,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a new leg meets the clean bits of before',
     seed: 7_804_115,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, TRUSTED_EVENT],
+    given: [...STALE_LEGS_LAST, WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, TRUSTED_EVENT],
     on: 'labels',
     file: `${LABELS}/load-session.ts`,
     find: 'repairs.push(...content.doubtWritten());',
@@ -478,7 +485,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...WITHOUT_STALE_COPY,
     seed: 7_606_499,
     on: 'labels',
-    given: [ANSWERS_WITHOUT_LOG, WITHOUT_RESUMED_DROP],
+    given: [...STALE_LEGS_LAST, ANSWERS_WITHOUT_LOG, WITHOUT_RESUMED_DROP],
   },
   {
     ...FOUNDS_AT_ONCE,
@@ -556,7 +563,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read order: a stale leg is last in the table',
-    seed: 7_696_193,
+    seed: 7_516_134,
     on: 'labels',
     file: 'packages/legs/src/read-order.ts',
     find: 'const others = legs.slice(1);',
@@ -633,7 +640,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
     find: '= !areGone &&',
     replace: '=',
-    given: UNCHECKED_ENDS,
+    given: [...STALE_LEGS_LAST, ...UNCHECKED_ENDS],
   },
   {
     name: 'a refused table gets no answer about work',
@@ -696,14 +703,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a first leg that dies at the start leaves only one of the others complete',
     seed: 7_691_129,
     on: 'labels',
-    given: [ONLY_CURRENT_SOURCES, REPAIRS_BY_COPY, ...UNCHECKED_ENDS],
+    given: [...STALE_LEGS_LAST, ONLY_CURRENT_SOURCES, REPAIRS_BY_COPY, ...UNCHECKED_ENDS],
   },
   {
     ...ONLY_CURRENT_SOURCES,
     name: 'a held table waits for good if its source has missed an epoch',
     seed: 7_691_129,
     on: 'labels',
-    given: [DISTRUSTS_UNUSED, REPAIRS_BY_COPY, ...UNCHECKED_ENDS],
+    given: [...STALE_LEGS_LAST, DISTRUSTS_UNUSED, REPAIRS_BY_COPY, ...UNCHECKED_ENDS],
   },
 ];
 

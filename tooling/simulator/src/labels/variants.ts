@@ -219,10 +219,17 @@ export const REMOVED_BY_HAND = [
   ),
 ];
 
-/** Labelled tables are ordered and judged like bare ones. */
+/** Labelled tables are ordered and judged like bare ones, and end with fewer checks. */
 export const STALE_LEGS_LAST = [
   change('legs/src/read-order.ts', 'const others =', 'isComplete = () => true; const others ='),
   change('legs/src/read-order.ts', 'target > 0 &&', 'false &&'),
+  change('daemon/src/logs/held-table-queries.ts', 'legReadNext(this.#seen)', '0'),
+  change('daemon/src/logs/held-table-check.ts', '&& !isInherited', '&& false'),
+  change(
+    'mirrors/src/operations/labelled-legs.ts',
+    "old?.identity && state !== 'missing'",
+    "old?.identity && state === 'complete'",
+  ),
   change('tooling/simulator/src/dead-legs/harm.ts', 'if (!this.#readsTargetsLast) ', ''),
   change(
     'tooling/simulator/src/dead-legs/sound-legs.ts',
