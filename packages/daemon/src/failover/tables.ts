@@ -64,10 +64,7 @@ export async function readLegHealth(
 }
 
 /** As {@link readLegHealth}, for the mirror with this log. Empty: there is no such mirror. */
-export async function findLegHealth(run: Dmsetup, uuid: string): Promise<SeenLeg[]> {
-  const device = await deviceOf(run, uuid);
-  return device === null ? [] : readLegHealth(run, device, uuid);
-}
+export const findLegHealth = (run: Dmsetup, uuid: string): Promise<SeenLeg[]> => legHealthReader(run, uuid)();
 
 /** A {@link findLegHealth} for one table that searches the device only once. */
 export function legHealthReader(run: Dmsetup, uuid: string): () => Promise<SeenLeg[]> {

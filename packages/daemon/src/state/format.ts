@@ -16,6 +16,7 @@
  */
 
 import { crc32 } from 'node:zlib';
+import { isAllZeros } from '@dmlog/base';
 import { CONTROL_BYTES } from '@dmlog/log/internal';
 import * as z from 'zod';
 
@@ -93,18 +94,13 @@ export function decodeIdentity(bytes: Uint8Array): DecodedIdentity {
   const length = area.readUInt32LE(AT.length);
   if (length > IDENTITY_AREA_BYTES - AT.identity) return refuse('its identity has an impossible length');
   if (area.readUInt32LE(AT.crc) !== checksum(area, length)) return refuse('its identity is damaged');
-  if (!isZeroFrom(area, AT.identity + length)) return refuse('its identity is damaged');
+  if (!isAllZeros(area.subarray(AT.identity + length))) return refuse('its identity is damaged');
   try {
     const text = area.toString('utf8', AT.identity, AT.identity + length);
     return { identity: LogIdentitySchema.parse(JSON.parse(text)), problem: null };
   } catch {
     return refuse('its identity makes no sense');
   }
-}
-
-function isZeroFrom(bytes: Uint8Array, from: number): boolean {
-  for (let at = from; at < bytes.byteLength; at++) if (bytes[at] !== 0) return false;
-  return true;
 }
 
 function checksum(area: Buffer, length: number): number {

@@ -82,8 +82,8 @@ export class LabelWorld implements FaultSite {
   /** Since the last fault of a medium. A new start may put another leg first, and no read meets a bad sector. */
   #wasClosed = false;
   /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
-  #firstRebootStep: number | null = null;
   #isRingForming: boolean;
+  #firstRebootStep: number | null = null;
   /** Of earlier boots. */
   #requests = 0;
   #failure: SimulationFailure | null = null;
