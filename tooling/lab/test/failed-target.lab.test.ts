@@ -45,13 +45,15 @@ async function beginRebuild(kind: Kind, prepare = 'true') {
 describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
   it('both sources are complete after the drop, and the first may die', async () => {
     const { rig, machine, legsWithBlockAt } = await beginRebuild(kind);
+    const written = () => vi.waitFor(() => machine.run('test -e /run/written'), SLOW);
     await withoutReloads(machine, async () => {
       await rig.kill('c');
       await machine.run(`(${writeAt(UNCOPIED)} && touch /run/written) >/dev/null 2>&1 &`);
       const reached = kind === 'bare' ? ['a'] : ['a', 'b'];
       await expect.poll(() => legsWithBlockAt(UNCOPIED), SLOW).toEqual(reached);
+      if (kind === 'bare') await written();
     });
-    await vi.waitFor(() => machine.run('test -e /run/written'), SLOW);
+    await written();
     await rig.daemon.process.waitFor('IS DEAD', SLOW.timeout);
     const log = (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
     expect(log?.legs?.slice(0, 2).map(({ state }) => state)).toEqual(['complete', 'complete']);
