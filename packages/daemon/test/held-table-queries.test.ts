@@ -78,7 +78,7 @@ it.each([
   expect(await story(failing, isSuspending)).toEqual(events);
 });
 
-it('a held table without its log lets reads pass only during a suspend', async () => {
+it('a held table without its log keeps reads waiting, also during a suspend', async () => {
   let answered = (_: string): void => {};
   const facts = new TableFacts(null);
   facts.recordHeld(false);
@@ -93,7 +93,7 @@ it('a held table without its log lets reads pass only during a suspend', async (
     labelled: {
       survey: async () => LEGS,
       readRecord: () => Promise.reject(new Error('EIO')),
-      findSources: async () => [],
+      findLog: () => Promise.reject(new Error('EIO')),
     } as unknown as LabelledLegs,
     reply: () => answered('waits'),
     whenServed: (run) => run(),
@@ -105,6 +105,6 @@ it('a held table without its log lets reads pass only during a suspend', async (
       queries.takes({ type } as FrameView, 0);
       queries.takes(QUERY, 0);
     });
-  expect(await readAfter(RequestType.PRESUSPEND)).toBe('passes');
-  expect(await readAfter(RequestType.POSTSUSPEND)).toBe('waits');
+  expect(await readAfter(RequestType.PRESUSPEND)).toBe('waits');
+  expect(queries.isWaiting).toBe(true);
 });

@@ -91,6 +91,7 @@ export {
   doubtOf,
   type Epoch,
   nextEpoch,
+  type ProposedEpoch,
   settle,
   sortLabels,
   whyNotBehind,
@@ -121,7 +122,8 @@ export {
   TAIL_BYTES,
   writtenAtOf,
 } from './labels/layout.js';
-export { type EpochStore, LogCopies, type ReadLog } from './labels/log-copies.js';
+export { type EpochStore, type FoundLog, LogCopies, type ReadLog } from './labels/log-copies.js';
+export { cachingRecordReader } from './labels/record-cache.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
 export {
   blankLabel,
@@ -146,7 +148,6 @@ export {
   FROM_FIRST_LEG,
   failedLegsOf,
   isDaemonCopying,
-  isFirstAloneOnRecord,
   mayAnswerEarly,
   planResync,
   planUnfinishedDrop,

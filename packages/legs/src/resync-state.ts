@@ -129,15 +129,6 @@ export function planUnfinishedDrop(record: ImageRecord | null, subject: ImageSub
   return { ...subject, devices, legs, sources, doubt: null, tracksLegs: true };
 }
 
-/** Whether the record is of this table, and has no complete leg but the first. No other leg can start the mirror. */
-export function isFirstAloneOnRecord(
-  record: ImageRecord | null,
-  { devices = [], boot }: ImageSubject,
-): boolean {
-  if (record === null || record.boot !== boot || !describes(record, devices)) return false;
-  return record.devices.every((leg, at) => isComplete(leg) === (at === 0));
-}
-
 function isRecordedComplete(
   leg: FoundLeg & Pick<RecordedLeg, 'offsetSectors'>,
   record: ImageRecord,

@@ -139,7 +139,7 @@ it('does not record the only leg with a copy as stale', async () => {
   const devices = record.devices.map((leg, i) => (i === 0 ? { ...leg, staleSince: 7 } : leg));
   writeImageRecord(next, { ...record, devices });
   await expect(copies.write(next, [0, next.byteLength], 1)).rejects.toThrow('no leg takes a copy');
-  expect((await copies.findSources()).map(({ identity }) => identity)).toEqual([LEGS[0]]);
+  expect((await copies.findLog()).sources.map(({ identity }) => identity)).toEqual([LEGS[0]]);
 });
 
 it.for([
@@ -335,4 +335,44 @@ it('a leg that was coming back when the power failed does not cover what is writ
   expect([covers(label, back), covers(back, label)]).toEqual([true, false]);
   // With the new label on the witness, the returning leg does not start alone either.
   expect(doubtOf(back, [returns], label)).toBe('overtaken');
+});
+
+it('settles no epoch without a leg until the other nodes have confirmed it', async () => {
+  const disk = await newLeg(LEGS[0] as string, { ...LABEL, isClustered: true });
+  const copies = await newCopies(undefined, { openLegs: async () => [disk] });
+  let isConfirmed = false;
+  copies.epochStore = { reached: null, keep: () => {}, propose: async () => isConfirmed };
+  for (let attempt = 0; attempt < 3; attempt++)
+    await expect(copies.beginEpoch({})).rejects.toThrow('not confirmed');
+  expect((await copies.read()).label).toMatchObject({ epoch: 2, settled: 1 });
+  isConfirmed = true;
+  expect((await copies.beginEpoch({})).legs.map(({ state }) => state)).toEqual(['member', 'out']);
+});
+
+it('trusts a leg that has missed a proposed epoch only beside all other legs', async () => {
+  const disks = await Promise.all(LEGS.map((leg) => newLeg(leg)));
+  const copies = await newCopies(undefined, { openLegs: async () => disks });
+  copies.epochStore = { reached: null, keep: () => {}, proposed: { epoch: 2, tag: '2'.repeat(16) } };
+  expect((await copies.read()).label.epoch).toBe(1);
+  disks.pop();
+  await expect(copies.read()).rejects.toThrow('outdated');
+});
+
+it('starts one write on each leg for a first mark, before the call returns', async () => {
+  const positions: number[] = [];
+  const watch = (disk: RawDisk): RawDisk => ({
+    ...disk,
+    write: (source, at) => {
+      positions.push(at);
+      return disk.write(source, at);
+    },
+  });
+  const disks = await Promise.all(LEGS.map((leg) => newLeg(leg).then(watch)));
+  const copies = await newCopies(undefined, { openLegs: async () => disks });
+  const image = (await copies.read()).image.slice();
+  image[BITMAP_OFFSET] = 0xfe;
+  const written = copies.write(image, [0, image.byteLength], 1);
+  expect(positions).toEqual([IMAGE_AT, IMAGE_AT]);
+  await written;
+  expect(positions).toHaveLength(2);
 });

@@ -75,7 +75,7 @@ export interface ImageSubject {
   readonly tracksLegs?: boolean;
   /** The image is outdated, and a new log begins on the device. */
   readonly renewal?: ImageRenewal;
-  /** The image could not be read, and may record stale legs. A cluster's founder writes it only after a read. */
+  /** The image could not be read or trusted, and may record stale legs. A founder writes it only after a read. */
   readonly keepsRecord?: boolean;
   /** Regions that hold no data. No leg lacks them, even if the image is not trusted. Absent: unknown. */
   readonly unwritten?: RegionBitmap;

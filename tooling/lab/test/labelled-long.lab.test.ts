@@ -14,8 +14,12 @@ const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
 const STREAM_MIB = 1024;
 const WRITTEN = 8 << 20;
 const DISK_MS = 4;
-/** Five disks without a write cache. dm-delay would round their time up to timer ticks of 10 ms. */
-const TIMED_DISKS = `scsi_debug add_host=5 per_host_store=1 vpd_use_hostno=1 dev_size_mb=64 opts=0x1000 ndelay=${DISK_MS * 1e6}`;
+const SAMPLES = 501;
+/**
+ * Five disks without a write cache. dm-delay would round their time up to timer ticks of 10 ms. Their addresses wrap
+ * at 32 MiB, so the writes keep away from the label and the log.
+ */
+const TIMED_DISKS = `scsi_debug add_host=5 per_host_store=1 vpd_use_hostno=1 dev_size_mb=32 virtual_gb=4 opts=0x1000 ndelay=${DISK_MS * 1e6}`;
 
 /**
  * Prints the milliseconds of each write. The mirrors take turns to go first. They stay open, because udev probes a
@@ -27,10 +31,10 @@ const block = new Uint8Array(new WebAssembly.Memory({ initial: 1 }).buffer, 0, 4
 const open = (name) => [name, openSync('/dev/mapper/' + name, constants.O_RDWR | constants.O_DIRECT)];
 const mirrors = ['m', 'bare'].map(open);
 const lines = [];
-for (let region = 0; region <= 110; region += 3)
+for (let sample = 0; sample < ${SAMPLES}; sample++)
   for (const [name, descriptor] of mirrors.reverse()) {
     const began = performance.now();
-    writeSync(descriptor, block, 0, block.length, region * 2 ** 19);
+    writeSync(descriptor, block, 0, block.length, sample * 2 ** 23);
     lines.push(name + ' ' + (performance.now() - began));
   }
 console.log(lines.join('\\n'));
@@ -82,15 +86,15 @@ describeUnless(UNASKED, { optional: true })('a labelled mirror', () => {
     await rig.ctl(
       'mirror create bare --leg /dev/sdc /dev/sdd --log /dev/sde --sync nosync --direct-reads --direct-writes',
     );
-    const { stdout } = await rig.machine.run('node', { input: FIRST_WRITES });
+    const { stdout } = await rig.machine.run('node', { input: FIRST_WRITES, timeoutMs: SLOW.timeout });
     const lines = stdout.trim().split('\n');
     const [labelled = 0, bare = 0] = ['m', 'bare'].map((mirror) => {
       const times = lines
         .flatMap((line) => (line.startsWith(`${mirror} `) ? Number(line.split(' ')[1]) : []))
         .sort((a, b) => a - b);
-      expect(times.filter((ms) => ms >= 2 * DISK_MS)).toHaveLength(37);
-      console.log(`${mirror}: least ${times[0]} ms, median ${times[18]} ms`);
-      return times[18] as number;
+      expect(times.filter((ms) => ms >= 2 * DISK_MS)).toHaveLength(SAMPLES);
+      console.log(`${mirror}: least ${times[0]} ms, median ${times[SAMPLES >> 1]} ms`);
+      return times[SAMPLES >> 1] as number;
     });
     // A further write in a row would add the time of a disk.
     expect(labelled - bare).toBeLessThan(DISK_MS / 2);

@@ -114,6 +114,7 @@ describe('the last leg of a labelled mirror', () => {
     const second = write(rig, 6);
     await machine.run('sleep 2');
     expect(a.read(DATA_AT + 6 * MIB, BLOCK_BYTES).every((byte) => byte === 0)).toBe(true);
+    expect((await rig.ctl('refresh m', false)).stderr).toContain('Repair that first');
     // Not umount: the daemon keeps retrying the witness, so the mount may be busy.
     await machine.run('mount -o remount,bind,rw /etc/dmlog');
     expect(await Promise.all([first, second])).toEqual([true, true]);

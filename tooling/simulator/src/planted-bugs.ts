@@ -8,6 +8,7 @@ import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import { LABEL_BUGS } from './labels/bugs.js';
 import { COPIER_BUGS } from './labels/copier-bugs.js';
+import { STALE_LEG_BUGS } from './labels/stale-leg-bugs.js';
 import { type Mutation, UNCHECKED_ENDS, WITHOUT_WAIT } from './mutate.js';
 
 /** Older daemons clear regions while another daemon is away, and compare no legs after a node's death. */
@@ -370,4 +371,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...HOT_BUGS,
   ...LABEL_BUGS,
   ...COPIER_BUGS,
+  ...STALE_LEG_BUGS,
 ];

@@ -402,6 +402,16 @@ const STORY_SEEDS = [
   7_647_142,
   // The witness fails during the drop of one of three legs. Then the new first leg dies.
   7_221_185, 11_224_160,
+  // A second leg fails while the drop of the first is recorded. The third stays complete through a power cut.
+  11_570_887,
+  // The state is lost, and only the target's copy of the log has a mark. The source takes no write without it.
+  7_571_627,
+  // The state, the first leg and the witness are lost. A read waits through a reload.
+  7_570_322,
+  // The state is lost between two queries for a write, and the source is back as another device.
+  7_570_155,
+  // The first of three legs dies while a cluster records the end of a rebuild. Direct reads go on.
+  8_571_015,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -211,6 +211,8 @@ export const LogStatus = z.object({
    * - `reconnected`: the log's state is gone. The daemon reloads the table by itself.
    */
   needsTable: z.string().nullable().optional(),
+  /** I/O of a labelled mirror waits for a leg or the witness. A reload would fail that I/O, or wait with it. */
+  awaitsRepair: z.boolean().optional(),
   /**
    * Why the daemon distrusted the image at RESUME, so that everything is copied. Null or absent: it trusted
    * the image.

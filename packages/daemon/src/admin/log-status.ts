@@ -31,6 +31,7 @@ export function statusOf(
     ...(logCopies === undefined ? {} : { logCopies }),
     deviceStatus: served.awaitsLogDevice === true ? 'D' : summary.deviceStatus,
     needsTable: summary.needsTable ?? (served.hasLostWrites === true ? 'lost-writes' : null),
+    ...(served.awaitsRepair === true && { awaitsRepair: true }),
     notBelieved: summary.notBelieved ?? null,
     ...(served.recordedLegs == null ? {} : { legs: legStatuses(served.recordedLegs) }),
     ...(failedLog === undefined

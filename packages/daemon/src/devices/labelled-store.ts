@@ -14,13 +14,14 @@ import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { type AfterFailedFlush, afterFailedFlush, logUuidOf, PERMIT } from '@dmlog/device-mapper/internal';
 import {
   COPY_BLOCK_BYTES,
+  cachingRecordReader,
   type EpochStore,
   type Label,
   LogCopies,
   lengthenImage,
   whyNotBehind,
 } from '@dmlog/legs/internal';
-import { readHeader, readImageRecord, writeImageRecord } from '@dmlog/log';
+import { readHeader, writeImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
 import { copiesAccess, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
@@ -72,7 +73,6 @@ class LabelledMirror implements LabelledLegs {
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed = new Set<string>();
   leftLegs: readonly string[] = [];
-  hasLostState = false;
   /** Kept beside the line, because answers to IN_SYNC read it. */
   afterFailedFlush: AfterFailedFlush = 'holds';
   #onFailed: LabelledLegs['onFailed'] = () => {};
@@ -84,10 +84,12 @@ class LabelledMirror implements LabelledLegs {
   /** A device that is being removed shows no table any more, and its log is still to be written. */
   #lastLine = '';
   #isRemoved = false;
-  #lacksLeg = false;
+  /** The ids of the table's legs, as of the last read. Null: that leg showed none. */
+  #tableLegs: readonly (string | null)[] = [];
   /** Other nodes depend on this node's access to the log, whatever legs its own table has. */
   #isShared = false;
   readonly #finder: LabelledDisks['finder'];
+  readonly #readRecord = cachingRecordReader();
   readonly #init: LabelledStoreInit;
 
   constructor(init: LabelledStoreInit) {
@@ -111,7 +113,8 @@ class LabelledMirror implements LabelledLegs {
       assumesUsed: init.assumeUsedDisks === true,
       findLabels: async () => (this.#isShared ? (this.#finder.findLabels?.().catch(() => []) ?? []) : []),
       // A leg of the table may be on its way out or back, with an old log that calls it complete.
-      mayBeOutdated: () => this.hasLostState && this.#lacksLeg,
+      mayBeOutdated: (present) =>
+        !this.#isShared && this.#tableLegs.some((id) => id === null || !present.includes(id)),
       onFailed: (leg, error) => void this.#failed(leg, error),
       onUnprepared: (legs) => this.onUnprepared(legs),
     });
@@ -199,7 +202,9 @@ class LabelledMirror implements LabelledLegs {
     return whyNotBehind(own as Label, other as Label);
   };
 
-  readonly findSources: LabelledLegs['findSources'] = () => this.copies.findSources();
+  readonly findLog: LabelledLegs['findLog'] = () => this.copies.findLog();
+
+  readonly findSources: LabelledLegs['findSources'] = async () => (await this.findLog()).sources;
 
   readonly readRecord: LabelledLegs['readRecord'] = () => this.copies.readRecord();
 
@@ -211,7 +216,8 @@ class LabelledMirror implements LabelledLegs {
     this.copies.epochStore ??= store;
   }
 
-  shareEpochs(store: EpochStore): void {
+  shareEpochs(store: EpochStore, isInUse = true): void {
+    if (this.#isShared && !isInUse) return;
     this.copies.epochStore = store;
     this.#isShared = true;
   }
@@ -261,7 +267,7 @@ class LabelledMirror implements LabelledLegs {
   ): Promise<void> {
     clearTimeout(this.#retryTimer);
     try {
-      const record = readImageRecord(image);
+      const record = this.#readRecord(image);
       if (record !== null) {
         // A shorter table would cut off the bits of the record that it has read.
         if (readHeader(image).regionCount < record.regionCount) throw new Error('the mirror has grown');
@@ -327,7 +333,9 @@ class LabelledMirror implements LabelledLegs {
     const labels = await Promise.all(numbers.map((number) => this.#finder.read(number)));
     const legs = numbers.filter((_, i) => labels[i] !== null);
     // The stand-in beside a lone leg has no label.
-    this.#lacksLeg = (this.afterFailedFlush === 'holds' ? labels : labels.slice(0, 1)).includes(null);
+    this.#tableLegs = (this.afterFailedFlush === 'holds' ? labels : labels.slice(0, 1)).map((label) =>
+      label === null || label === 'other' ? null : label.leg,
+    );
     await Promise.allSettled(legs.map(this.look));
     return legs;
   }

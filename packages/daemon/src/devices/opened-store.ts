@@ -2,7 +2,7 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LegComparison, LegReturn, NamedLeg, Places, SurveyedLeg } from '@dmlog/block-device/internal';
 import type { LogCopyStatus } from '@dmlog/control/internal';
 import type { AfterFailedFlush } from '@dmlog/device-mapper/internal';
-import type { CopyTracker, EpochStore } from '@dmlog/legs/internal';
+import type { CopyTracker, EpochStore, FoundLog } from '@dmlog/legs/internal';
 import type { FoundLeg, ImageRecord, RecordedLeg } from '@dmlog/log';
 import type { WriteCounters } from './earlier-writes.js';
 import type { ReadableLeg } from './leg-differences.js';
@@ -118,15 +118,15 @@ export interface LabelledLegs {
   readonly find: (leg: FoundLeg) => Promise<string | null>;
   /** Why a missing leg must not be taken back, or null. Rejects if a label cannot be read. */
   readonly whyNotLeg: (subject: LegReturn) => Promise<string | null>;
-  /** Set by a local log whose kernel has reconnected. */
-  hasLostState?: boolean;
   /** Sets the store of the mirror's epoch. Only the first call counts. */
   keepEpochs(store: EpochStore): void;
-  /** Replaces that store with the one of a cluster's group. */
-  shareEpochs?(store: EpochStore): void;
+  /** Replaces that store with the one of a cluster's group. A replica that is not in use yet replaces no other. */
+  shareEpochs?(store: EpochStore, isInUse?: boolean): void;
   /** The legs of the live table. Null: there is none. */
   survey(): Promise<SurveyedLeg[] | null>;
-  /** See `LogCopies.findSources`. Rejects if no current copy can be read. */
+  /** See `LogCopies.findLog`. Rejects if no current copy can be read. */
+  findLog(): Promise<FoundLog>;
+  /** The sources of {@link findLog}. */
   findSources(): Promise<RecordedLeg[]>;
   /** The record in the copies of the log. Rejects if no current copy can be read. */
   readRecord(): Promise<ImageRecord>;

@@ -118,6 +118,7 @@ export class LegChanger {
     if (device === null) return null;
     const seen = await readLegHealth(run, device, uuid);
     const { used } = legsOfRecord(recorded);
+    const { unsound } = mirror.failures;
     const failed = await this.#findFailed(mirror, recorded, seen);
     const report = { ...reportOf(recorded), failed };
     const testSource: HaltTest = (next) => this.#testSource(mirror, next);
@@ -126,7 +127,7 @@ export class LegChanger {
     if (watch.mirror !== mirror) return null;
     const { onNoFailure } = watch;
     watch.onNoFailure = null;
-    if (next !== null) return this.#drop(mirror, device, mirror.recorded ?? recorded, next);
+    if (next !== null) return this.#drop(mirror, device, mirror.recorded ?? recorded, next, unsound);
     const isOnlyUnread = failed.length === 0 && seen.some(({ health }) => health === 'R');
     if (isOnlyUnread) mirror.failures.settleUnread();
     else mirror.failures.settle();
@@ -231,11 +232,13 @@ export class LegChanger {
     return null;
   }
 
+  /** @param known the failures from which `next` was planned. */
   async #drop(
     mirror: WatchedMirror,
     found: LiveDevice,
     recorded: RecordedLegs,
     next: MirrorLegs,
+    known: readonly string[],
   ): Promise<RetryMs> {
     const { run, logger } = this.#parts;
     const { uuid } = mirror;
@@ -245,6 +248,14 @@ export class LegChanger {
       : planned;
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(record))) return RETRY_MS;
+    // A record that omits a failure leaves only its first leg complete, and that may be the failed one.
+    const late = idsOf(
+      legsAt(
+        next.used,
+        mirror.failures.unsound.filter((leg) => !known.includes(leg)),
+      ),
+    );
+    if (late.length > 0 && canSpare(next, late)) return BUSY_MS;
     mirror.failures.settle(true);
     this.isDropping = true;
     const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;

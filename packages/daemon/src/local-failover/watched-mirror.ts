@@ -11,6 +11,8 @@ export interface MirrorFailures {
   readonly all: readonly string[];
   /** These have failed a flush by the daemon. They are dropped if the mirror can do without them. */
   readonly unflushed: readonly string[];
+  /** Both kinds. */
+  readonly unsound: readonly string[];
   /** Has this leg dropped. */
   add(deviceNumber: string): void;
   /** These legs have failed a flush by the failover. They may have lost their cache, and report that only once. */

@@ -1,7 +1,13 @@
 import { alignedBuffer } from '@dmlog/block-device';
 import { openLegs, type SurveyedLeg } from '@dmlog/block-device/internal';
 import { legReadNext, type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
-import { type DiskLog, type ImageRecord, type RecordedLegs, readImageRecord } from '@dmlog/log';
+import {
+  type DiskLog,
+  type ImageRecord,
+  type RecordedLeg,
+  type RecordedLegs,
+  readImageRecord,
+} from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { ImageStore, LabelledLegs, Legs } from '../devices/opened-store.js';
 import { readStoredRecord } from '../devices/stored-record.js';
@@ -38,12 +44,13 @@ interface HeldTable {
  * stale legs get the region first.
  */
 export class HeldTableQueries {
+  /** The last query was put off. */
+  isWaiting = false;
   readonly #table: HeldTable;
   /** Made at the first query. Few tables are ever held, and CTR waits for the constructor. */
   #copies: CopiesToStaleLegs | null = null;
   /** The letters as last read. The kernel reads no leg that has failed. */
   #seen: readonly SeenLeg[] = [];
-  #isEnding = false;
   /** A refused log is restored without its image. */
   readonly #lacksImage: boolean;
   #record: ImageRecord | null = null;
@@ -69,13 +76,12 @@ export class HeldTableQueries {
   /** True: the request is answered later, and the log must not see it. */
   takes(view: FrameView, port: number): boolean {
     const { disk, facts, copies, reply, whenServed } = this.#table;
-    if (view.type === RequestType.PRESUSPEND) this.#isEnding = true;
-    else if (view.type === RequestType.POSTSUSPEND) this.#isEnding = false;
     if (view.type !== RequestType.IN_SYNC || !(facts.mayReadStale || facts.isFirstStale)) return false;
     const { seq } = view;
     const region = view.region(0);
     if (region >= disk.regionCount || !(disk.hasLostState || suitsCopier(disk.parameters))) return false;
     void this.#callsInSync(region).then((isInSync) => {
+      this.isWaiting = isInSync === null;
       if (isInSync !== null) whenServed(() => copies.replyValue(seq, port, Number(isInSync)));
       else setTimeout(() => whenServed(() => reply(seq, port, Errno.EAGAIN)), REPEAT_MS).unref();
     });
@@ -84,7 +90,7 @@ export class HeldTableQueries {
 
   /** Null: neither answer is safe yet. */
   async #callsInSync(region: number): Promise<boolean | null> {
-    const { facts, legs } = this.#table;
+    const { facts, legs, disk } = this.#table;
     this.#copies ??= this.#openCopies();
     const [, ...others] = await this.#copies.copy(region);
     if (!facts.mayReadStale || (others.length > 0 && !others.includes(false))) return true;
@@ -92,35 +98,42 @@ export class HeldTableQueries {
     this.#seen = await this.#readLetters().catch(() => this.#seen);
     // Without the gate, "no" sends a write to the first leg alone, unless a leg has failed (dm-raid1.c, do_writes).
     const holdsWrites = legs?.hidesFailures?.() !== true && this.#seen.some(({ health }) => health !== 'A');
-    if (!facts.hasGate && !holdsWrites) return (await this.#mayCopyLater(others.length === 0)) ? null : true;
+    // The kernel keeps a "yes" while a write is pending, and reads a stale leg without asking again if no source works.
+    if (!facts.hasGate && !holdsWrites) return (await this.#copyFromAnySource(region, this.#copies)) && true;
+    if (this.#readsCurrentLeg(others)) return true;
+    if (facts.hasGate || !disk.hasLostState) return false;
+    // The kernel asks twice for a write. After the lost daemon's "yes", a "no" sends that write to all legs without a
+    // mark. So "no" is the last resort.
+    if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
+    const current = await this.#copyFromAnySource(region, this.#copies);
+    return current && this.#readsCurrentLeg(current.slice(1));
+  }
+
+  /** @param others whether each leg behind the first has the region. */
+  #readsCurrentLeg(others: readonly boolean[]): boolean {
     const fallbacks = others.filter((_, at) => (this.#seen[at + 1]?.health ?? 'A') === 'A');
     if (fallbacks.length > 0 && !fallbacks.includes(false)) return true;
     // Rule: stale legs are read last. The kernel asks again if that leg fails too.
-    if (others[legReadNext(this.#seen) - 1] === true) return true;
-    return facts.hasGate ? false : this.#answerWithoutFallback(others.length === 0);
+    return others[legReadNext(this.#seen) - 1] === true;
   }
 
   /**
-   * The kernel asks twice for a write. After the lost daemon's "yes", a "no" sends that write to all legs without a
-   * mark. So "no" is the last resort.
+   * Like `CopiesToStaleLegs.copy`, but a labelled source may be back as a device that the table lacks. Null: there is
+   * none. "Yes" then risks a stale read, and "no" an unlogged write. So I/O waits, and a suspend waits with it.
    */
-  async #answerWithoutFallback(lacksRecord: boolean): Promise<boolean | null> {
-    if (!this.#table.disk.hasLostState) return false;
-    if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
-    return (await this.#mayCopyLater(lacksRecord)) ? null : false;
-  }
-
-  /**
-   * "Yes" risks a stale read, and "no" an unlogged write. So I/O waits for the log and a complete leg, until a
-   * suspend waits for that I/O. A leg that is back as another device needs such a suspend, whose PRESUSPEND may have
-   * gone to an earlier daemon.
-   */
-  async #mayCopyLater(lacksRecord: boolean): Promise<boolean> {
-    const { labelled, disk } = this.#table;
-    if (labelled === undefined || this.#isEnding || !disk.hasLostState) return false;
-    if ((await labelled.findSources().catch(() => [])).length === 0) return true;
-    // That leg may have recovered since the copy was tried.
-    return lacksRecord && (await labelled.readRecord().catch(() => null)) !== null;
+  async #copyFromAnySource(region: number, copies: CopiesToStaleLegs): Promise<boolean[] | null> {
+    const { labelled } = this.#table;
+    if (labelled === undefined) return [];
+    const log = await labelled.findLog().catch(() => null);
+    if (log === null || log.sources.length === 0) return null;
+    const current = await copies.copy(region, {
+      survey: () => surveyWithSources(labelled, log.sources),
+      readRecord: async () => log.record,
+      unwritten: () => ({ get: () => log.written?.get(region) === false }),
+    });
+    if (current.length > 0 && !current.includes(false)) return current;
+    // If a source still works, the legs that lack the region have failed.
+    return (await labelled.findSources().catch(() => [])).length > 0 ? current : null;
   }
 
   async #readLetters(): Promise<readonly SeenLeg[]> {
@@ -151,4 +164,18 @@ export class HeldTableQueries {
     if (store == null) return Promise.resolve(null);
     return readStoredRecord(store, alignedBuffer(disk.image.byteLength));
   }
+}
+
+/** The legs of the table, and behind them the sources that it lacks. */
+async function surveyWithSources(
+  labelled: LabelledLegs,
+  sources: readonly RecordedLeg[],
+): Promise<SurveyedLeg[]> {
+  const legs = (await labelled.survey()) ?? [];
+  for (const source of sources) {
+    if (legs.some(({ identity }) => identity === source.identity)) continue;
+    const deviceNumber = await labelled.find(source);
+    if (deviceNumber !== null) legs.push({ ...source, deviceNumber });
+  }
+  return legs;
 }

@@ -1,6 +1,6 @@
 import { withTimeout } from '@dmlog/base';
 import { flushDevices } from '@dmlog/block-device/internal';
-import { BY_KERNEL, isFirstAloneOnRecord } from '@dmlog/legs/internal';
+import { BY_KERNEL } from '@dmlog/legs/internal';
 import { DiskLog, type Effects, readImageRecord } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
@@ -78,13 +78,12 @@ export class LabelledStart {
     else if (obstacle !== null) this.#fail(obstacle, effects);
     else {
       const { unnamed = [], hasDurableMarks = false } = this.#mirror.labelled ?? {};
-      const isOnRecord = this.#isOnRecord(subject);
       const refusal = this.#disk.imageRead(
         errno,
         effects,
         subject && { ...subject, unproven: [...unnamed], isLabelled: true, hasAllMarks: hasDurableMarks },
       );
-      this.#mayHold = afterFailedFlush === 'holds' && !isOnRecord && this.#disk.awaitsRecord;
+      this.#mayHold = afterFailedFlush === 'holds' && this.#disk.awaitsRecord;
       return refusal;
     }
     return null;
@@ -95,15 +94,6 @@ export class LabelledStart {
     if (errno !== 0 && this.#mayHold) this.#fail('its log cannot be written', effects);
     this.#disk.written(errno, effects);
     this.#mayHold &&= errno === 0 && this.#disk.awaitsRecord;
-  }
-
-  /**
-   * A rebuild from the first leg that was under way when the state was lost needs no new record. A held table would
-   * call its regions in sync, and the kernel would read the target if the first leg has failed.
-   */
-  #isOnRecord(subject: ImageSubject | null): boolean {
-    const { hasLostState, image } = this.#disk;
-    return hasLostState && subject !== null && isFirstAloneOnRecord(readImageRecord(image), subject);
   }
 
   #obstacleOf(errno: number, subject: ImageSubject | null): string | null {

@@ -114,16 +114,13 @@ export class LocalLogs implements LogKind {
   }
 
   /** The epoch of a labelled mirror is kept until its last table goes. */
-  #keepEpoch(
-    { name: { uuid }, opened, reconnected }: LogInit,
-    log: DirtyLog,
-    isInherited: boolean,
-  ): KeptLog | null {
+  #keepEpoch({ name: { uuid }, opened }: LogInit, log: DirtyLog, isInherited: boolean): KeptLog | null {
     const labelled = opened?.store.labelled;
-    if (labelled !== undefined && reconnected) labelled.hasLostState = true;
     const record = labelled === undefined ? null : sharedRecord(this.#init.state, uuid, 'epoch');
     if (labelled === undefined || record === null) return null;
-    labelled.keepEpochs(openEpochStore(record, isInherited));
+    labelled.keepEpochs(
+      openEpochStore(record, isInherited ? 'restored' : opened?.held === false ? 'start' : 'in use'),
+    );
     return {
       discard: () => {
         if (this.#init.tablesOf(uuid).every((table) => table.log === log)) record.write(null);

@@ -58,6 +58,11 @@ export class RequestGuards {
     if (disk.hasLostState) this.reconnect = new ReconnectedTable({ disk, labelled, failover, ...table });
   }
 
+  /** See `Served`. */
+  get awaitsRepair(): boolean {
+    return this.held?.isWaiting === true || this.retry?.isWaiting === true;
+  }
+
   /** True: the request is answered by `effects`, and the log must not see it. */
   takes(view: FrameView, port: number, effects: Effects): boolean {
     if (this.held?.takes(view, port) !== true) return this.reconnect?.takes(view, port, effects) === true;

@@ -336,6 +336,10 @@ export class ServedLog implements Served, IoTable {
     return this.#io.awaitsDevice;
   }
 
+  get awaitsRepair(): boolean {
+    return this.#guards.awaitsRepair;
+  }
+
   get failedLog(): SavedLegs['failedLog'] {
     return this.#memory?.saved?.failedLog;
   }

@@ -37,6 +37,7 @@ export class WriteRetry {
   readonly #gate = new WriteGate();
   /** Null: no write of this process has ended. Its first may repeat a write that failed for the previous daemon. */
   #hasFailed: boolean | null;
+  #hasGatedWrite = false;
 
   constructor(init: WriteRetryInit) {
     this.#init = init;
@@ -45,7 +46,13 @@ export class WriteRetry {
 
   written(errno: number): void {
     this.#hasFailed = errno !== 0;
+    this.#hasGatedWrite &&= this.#hasFailed;
     for (const resolve of this.#waiting.splice(0)) resolve();
+  }
+
+  /** A write waits at the gate, and a suspend would fail it. */
+  get isWaiting(): boolean {
+    return this.#hasGatedWrite && this.#hasFailed === true;
   }
 
   /** The log works again, but the kernel fails writes until the next table. */
@@ -59,7 +66,10 @@ export class WriteRetry {
     if (!(this.#hasFailed ?? this.#init.isWriting())) return;
     if (view.type === RequestType.GET_SYNC_COUNT && this.#hasFailed)
       this.#delayCount(view.seq, port, effects);
-    else if (effects.reply === ReplyKind.PAIR && this.#init.isLone()) this.#gate.holds(view.type, effects);
+    else if (effects.reply === ReplyKind.PAIR && this.#init.isLone()) {
+      const holds = this.#gate.holds(view.type, effects);
+      if (view.type === RequestType.IS_REMOTE_RECOVERING) this.#hasGatedWrite = holds;
+    }
   }
 
   #delayCount(seq: number, port: number, effects: Effects): void {

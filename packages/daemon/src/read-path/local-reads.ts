@@ -1,9 +1,13 @@
 import { openLegs, type Range } from '@dmlog/block-device/internal';
-import { type DirtyLog, DiskLog } from '@dmlog/log';
+import { type DirtyLog, DiskLog, type RecordedLegs } from '@dmlog/log';
+import { isComplete } from '@dmlog/log/internal';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
 import { regionsOf, unsure, verdictOf } from './verdict.js';
+
+const isRebuiltFromFirst = ({ devices, inTable }: RecordedLegs): boolean =>
+  inTable > 1 && devices.every((leg, at) => isComplete(leg) === (at === 0));
 
 /** Serves the read path of a local mirror with what its log knows. */
 export class LocalReads implements DirectReads {
@@ -24,7 +28,8 @@ export class LocalReads implements DirectReads {
   }
 
   verdict(): ReadVerdict {
-    const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync } = this.#mirror;
+    const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync, labelled } =
+      this.#mirror;
     const { needsTable } = this.#log.summary();
     // A read through the mirror would reach that leg.
     if (facts.isFirstStale) return { kind: 'halted' };
@@ -33,6 +38,11 @@ export class LocalReads implements DirectReads {
       return unsure(
         'it is not in sync on a log device, and deadLegs or cluster.reload leave its legs to you',
       );
+    // The lost daemon may have answered early. The kernel would then read the target of a rebuild without asking.
+    if (this.#log instanceof DiskLog && this.#log.hasLostState) {
+      if (recorded === null && facts.isHeld && labelled !== undefined) return { kind: 'halted' };
+      if (recorded !== null && isRebuiltFromFirst(recorded)) return verdictOf(recorded, null);
+    }
     if (recorded === null || facts.hasWrongFirst || needsTable === 'reconnected')
       return unsure('its legs are not known yet');
     // After an early answer the mirror could read a stale leg. A table that the daemon copies has handle_errors.

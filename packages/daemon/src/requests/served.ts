@@ -202,6 +202,8 @@ export interface Served {
   watchEvents?(mirror: string): void;
   /** The log device fails, and the log does not know it: its I/O is being retried. */
   readonly awaitsLogDevice?: boolean;
+  /** See `LogStatus`. */
+  readonly awaitsRepair?: boolean;
   /** The log device that the mirror goes on without. */
   readonly failedLog?: SavedLegs['failedLog'];
   /**
@@ -215,7 +217,7 @@ export interface Served {
    * log does not support this.
    */
   distrust?(from: number, to: number): boolean;
-  /** See `LogCopies.findSources`. None unless the mirror is labelled and local. */
+  /** See `FoundLog.sources`. None unless the mirror is labelled and local. */
   findSources?(): Promise<readonly RecordedLeg[]>;
   /** See `LeavingLeg.outdate`. */
   outdate?(identity: string): Promise<boolean>;

@@ -21,7 +21,7 @@ interface CopiesToStaleLegsInit {
     survey(): Promise<readonly SurveyedLeg[] | null>;
     readRecord(): Promise<RecordedLegs | null>;
     /** Absent: any region may hold data. */
-    unwritten?(): RegionBitmap | null;
+    unwritten?(): Pick<RegionBitmap, 'get'> | null;
   };
   readonly openLegs: typeof openLegs;
 }
@@ -47,19 +47,19 @@ export class CopiesToStaleLegs {
     return this.#underWay.size > 0;
   }
 
-  /** Resolves with whether each leg of the table has the region's data afterwards. Empty: unknown. Never rejects. */
-  copy(region: number): Promise<boolean[]> {
+  /** Resolves with whether each surveyed leg has the region's data afterwards. Empty: unknown. Never rejects. */
+  copy(region: number, legs = this.#init.legs): Promise<boolean[]> {
     const known = this.#done.get(region) ?? this.#underWay.get(region);
     if (known !== undefined) return Promise.resolve(known);
-    const copied = this.#enqueue(() => this.#copy(region))
+    const copied = this.#enqueue(() => this.#copy(region, legs))
       .catch(() => [])
       .finally(() => this.#underWay.delete(region));
     this.#underWay.set(region, copied);
     return copied;
   }
 
-  async #copy(region: number): Promise<boolean[]> {
-    const { legs, parameters, openLegs } = this.#init;
+  async #copy(region: number, legs: CopiesToStaleLegsInit['legs']): Promise<boolean[]> {
+    const { parameters, openLegs } = this.#init;
     const [table, record] = await Promise.all([legs.survey(), legs.readRecord()]);
     if (legs.unwritten?.()?.get(region) === true) return table?.map(() => true) ?? [];
     const sources: LegIo[] = [];

@@ -82,6 +82,7 @@ export class LocalResync {
         return true;
       },
       arePulled,
+      isLabelled: mirror.labelled !== undefined,
       readLetters: init.probe && legHealthReader(init.probe.ask, init.uuid),
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>

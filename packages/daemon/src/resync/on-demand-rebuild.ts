@@ -1,10 +1,12 @@
-import { withTimeout } from '@dmlog/base';
+import { sleep, withTimeout } from '@dmlog/base';
 import { areReadLast, legReadNext, ResyncMode, type ResyncState, type SeenLeg } from '@dmlog/legs/internal';
 import { STATUS_MS_MAX } from '../leg-health/end-check.js';
 import type { OpenLegs } from './running-copies.js';
 
 /** All I/O of the mirror waits for the record, and so does the reload that drops a failed leg. */
 const RECORD_MS_MAX = 2000;
+/** The pause before the next copy while no source works. */
+const RETRY_MS = 1000;
 
 export interface OnDemandInit {
   /**
@@ -14,6 +16,8 @@ export interface OnDemandInit {
   readonly recordFirstAlone: () => Promise<boolean>;
   /** Whether the disks at these places in the table are gone. Never rejects. Absent: that is unknown. */
   readonly arePulled?: (places: readonly number[]) => Promise<boolean>;
+  /** The record is on the legs, so it can be written again once a source works. */
+  readonly isLabelled?: boolean;
   readonly readLetters?: (() => Promise<readonly SeenLeg[]>) | undefined;
 }
 
@@ -91,6 +95,12 @@ export class OnDemandRebuild {
     return null;
   }
 
+  /** If the first leg recovered, the kernel would write it alone, while another source could still start the mirror. */
+  async #mayOutdateSource(sources: readonly number[]): Promise<boolean> {
+    if (this.#init.isLabelled !== true || sources.length < 2 || !sources.includes(0)) return false;
+    return (await this.#readLetters()).every(({ health }) => health === 'A');
+  }
+
   /** Empty: they cannot be read. */
   async #readLetters(): Promise<readonly SeenLeg[]> {
     const reading = this.#init.readLetters?.().catch(() => []);
@@ -112,6 +122,8 @@ export class OnDemandRebuild {
       hasSource && arePulled !== undefined && (await withTimeout(arePulled(targets), RECORD_MS_MAX)) === true;
     const isRecorded = !areGone && (await withTimeout(recordFirstAlone(), RECORD_MS_MAX)) === true;
     const mode = sources.includes(0) ? ResyncMode.KERNEL : ResyncMode.HALTED;
+    if (!isRecorded && !hasSource && (await this.#mayOutdateSource(sources)))
+      return sleep(RETRY_MS).then(() => null);
     if (isRecorded || !hasSource) return { mode, legs: this.failed };
     this.#retriesStale = true;
     return null;

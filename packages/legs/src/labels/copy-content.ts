@@ -11,6 +11,7 @@ import {
   regionCountOf,
   writtenAtOf,
 } from './layout.js';
+import { cachingRecordReader } from './record-cache.js';
 
 const CLEAN_BLOCK = new Uint8Array(COPY_BLOCK_BYTES).fill(0xff);
 
@@ -24,6 +25,7 @@ export interface Piece {
 
 export async function writePieces(disk: RawDisk, pieces: readonly Piece[]): Promise<void> {
   const write = ({ bytes, position }: Piece): Promise<void> => disk.write(bytes, position);
+  if (pieces.length === 1) return await write(pieces[0] as Piece);
   const first = pieces.filter(({ isFirst }) => isFirst);
   if (first.length > 0) await allEnded(first.map(write));
   await allEnded(pieces.filter(({ isFirst }) => !isFirst).map(write));
@@ -64,6 +66,7 @@ export class CopyContent {
   /** Offsets of the blocks of {@link #written} that the copies lack. */
   readonly #due = new Set<number>();
   readonly #layout: Layout;
+  readonly #readRecord = cachingRecordReader();
 
   constructor(layout: Layout, allocate: Allocate) {
     this.#layout = layout;
@@ -110,7 +113,7 @@ export class CopyContent {
   }
 
   get record(): ImageRecord {
-    return readImageRecord(this.image) as ImageRecord;
+    return this.#readRecord(this.image) as ImageRecord;
   }
 
   /** The whole content. */

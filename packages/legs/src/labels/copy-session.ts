@@ -37,6 +37,17 @@ export async function writeCopies(session: Session, pieces: readonly Piece[]): P
   if (pieces.length > 0) await onEach(session, session.copies, ({ disk }) => writePieces(disk, pieces));
 }
 
+/** Whether {@link updateWanted} would change nothing. */
+export function hasOnlyWanted({ content, copies, failed, wanted }: Session, access: CopiesAccess): boolean {
+  if (access.wanted !== undefined || failed.size > 0) return false;
+  const { legs, inTable } = content.record;
+  return (
+    inTable === wanted.length &&
+    wanted.every((id, i) => id === legs[i]) &&
+    copies.every((copy) => wanted.includes(idOf(copy)))
+  );
+}
+
 /** The record may have changed. A leg that it does not want is not written any more. */
 export async function updateWanted(session: Session, access: CopiesAccess): Promise<void> {
   const wanted = access.wanted?.(session.label) ?? wantedOf(session.content.record);

@@ -59,6 +59,16 @@ export function doubtOf(
   return lacksLeg || witness.epoch > label.epoch ? 'overtaken' : null;
 }
 
+/** An epoch that a cluster's writer is about to settle without some leg. */
+export interface ProposedEpoch {
+  readonly epoch: number;
+  readonly tag: string;
+}
+
+/** Whether an absent leg may have settled `proposed` without the legs that have `label`. */
+export const hasMissed = (label: Label, present: readonly string[], { epoch, tag }: ProposedEpoch): boolean =>
+  absentOf(label, present).length > 0 && label.settled < epoch && tagOf(label, epoch) !== tag;
+
 /**
  * The label that begins an epoch with these members. With `mayKeep`, an epoch that was begun for them already is
  * kept, so that retries use up no tags. It must not be settled: an absent leg may have a later epoch that builds

@@ -1,6 +1,7 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, isComplete } from '@dmlog/log/internal';
+import { CallQueue } from './call-queue.js';
 import type { ClusterClaim } from './cluster.js';
 import type { CopiesAccess } from './copies-access.js';
 import { CopyContent, type IsMarked, type LogContent } from './copy-content.js';
@@ -9,6 +10,7 @@ import {
   completeMembersOf,
   hasItsMembers,
   hasOnlyStale,
+  hasOnlyWanted,
   idOf,
   join,
   lacksTableLeg,
@@ -21,7 +23,16 @@ import {
   updateWanted,
   writeCopies,
 } from './copy-session.js';
-import { absentOf, covers, doubtOf, type Epoch, nextEpoch, settle } from './epochs.js';
+import {
+  absentOf,
+  covers,
+  doubtOf,
+  type Epoch,
+  hasMissed,
+  nextEpoch,
+  type ProposedEpoch,
+  settle,
+} from './epochs.js';
 import { FirstWrites } from './first-writes.js';
 import { writeLegLabel } from './growth.js';
 import type { Label } from './label.js';
@@ -35,6 +46,10 @@ export interface EpochStore {
   /** The epoch that another process has reached. Legs that are behind it are not trusted. */
   readonly reached: Epoch | null;
   keep(epoch: Epoch): void;
+  /** The newest epoch that any node has proposed. */
+  readonly proposed?: ProposedEpoch | null;
+  /** Resolves with whether the other nodes have confirmed that they know this epoch. Absent: there are none. */
+  propose?(epoch: ProposedEpoch): Promise<boolean>;
 }
 
 export interface EpochChange {
@@ -62,6 +77,14 @@ export interface ReadLog {
   readonly isLengthAgreed: boolean;
 }
 
+export interface FoundLog extends Pick<LogContent, 'record' | 'written'> {
+  /**
+   * The complete legs whose copies are current. If there are none, the complete members that have missed the newest
+   * epoch: the next write gives them their copy again.
+   */
+  readonly sources: RecordedLeg[];
+}
+
 /**
  * The log of a labelled mirror: one image, with a copy on each leg that its record has in the table.
  *
@@ -79,7 +102,7 @@ export class LogCopies {
   /** Whether the witness device could be read at the last probe. Null: there was none. */
   #wasWitnessThere: boolean | null = null;
   #isWitnessToChange = false;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #queue = new CallQueue();
   readonly #firstWrites: FirstWrites;
   readonly #witnesses: Witnesses;
 
@@ -108,7 +131,7 @@ export class LogCopies {
 
   /** The next write tries those legs again. */
   retryFailed(): void {
-    this.#last = this.#last.then(() => this.#session?.failed.clear());
+    void this.#queue.run(async () => this.#session?.failed.clear());
   }
 
   /** As of the last read or write: the legs that have a current copy. Null: no label was read yet. */
@@ -151,19 +174,15 @@ export class LogCopies {
     );
   }
 
-  /**
-   * The complete legs whose copies are current, also those that the table lacks. If there are none, the complete
-   * members that have missed the newest epoch: the next write gives them their copy again. Writes nothing.
-   */
-  findSources(): Promise<RecordedLeg[]> {
-    const found = this.#last.then(async () => {
+  /** Reads the log anew, also from the members that the table lacks. Writes nothing. */
+  findLog(): Promise<FoundLog> {
+    return this.#queue.run(async () => {
       const session = await this.#load({ seeksMembers: true });
       await closeAll(session.copies);
       const sources = sourcesOf(session);
-      return sources.length > 0 ? sources : completeMembersOf(session);
+      const { record, written } = session.content;
+      return { record, written, sources: sources.length > 0 ? sources : completeMembersOf(session) };
     });
-    this.#last = found.catch(() => {});
-    return found;
   }
 
   /** Writes `count` pairs of offset and length of the image, in whole blocks. */
@@ -209,14 +228,16 @@ export class LogCopies {
     isMarked: IsMarked,
     isFact: boolean,
   ): Promise<void> {
-    return this.#enqueue(false, async (session) => {
+    const write = async (session: Session): Promise<void> => {
       // The table still writes such a leg, so it must not miss a first write.
       const joinsFirst = lacksTableLeg(session, image);
       if (joinsFirst) await join(session, this.#access);
       if (this.#isInUse && !isFact && outdatesLastSource(session, image)) throw noCopy(session);
       await this.#store(session, image, runs, count, isMarked);
       if (joinsFirst || this.#needsEpoch(session)) await this.#change(session, {});
-    });
+    };
+    // A write beside a failed leg calls back, which must not happen within the caller's step.
+    return this.#enqueue(false, write, this.#session?.failed.size === 0);
   }
 
   /**
@@ -284,22 +305,27 @@ export class LogCopies {
 
   /** Closes the disks, after the calls before it. Never rejects. */
   close(): Promise<void> {
-    const closed = this.#last.then(() => this.#end());
-    this.#last = closed;
-    return closed;
+    return this.#queue.run(() => this.#end());
   }
 
-  #enqueue<Result>(rereads: boolean, work: (session: Session) => Promise<Result>): Promise<Result> {
-    const result = this.#last.then(async () => {
+  #enqueue<Result>(
+    rereads: boolean,
+    work: (session: Session) => Promise<Result>,
+    isUrgent = false,
+  ): Promise<Result> {
+    return this.#queue.run(async () => {
       const earlier = this.#session?.content;
       if (rereads) await this.#end();
       this.#session ??= await this.#load({ earlier });
       this.#endedContent = null;
-      return work(this.#session);
-    });
-    // After a failure nothing is known of the disks.
-    this.#last = result.catch(() => this.#end());
-    return result;
+      try {
+        return await work(this.#session);
+      } catch (error) {
+        // After a failure nothing is known of the disks.
+        await this.#end();
+        throw error;
+      }
+    }, isUrgent);
   }
 
   async #end(): Promise<void> {
@@ -330,10 +356,11 @@ export class LogCopies {
     );
     const needsWitness = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
     const doubt = needsWitness ? doubtOf(label, present, await this.witnessOf(label)) : null;
-    if (isBehind || doubt === 'overtaken')
+    const proposed = this.epochStore?.proposed;
+    if (isBehind || doubt === 'overtaken' || (proposed != null && hasMissed(label, present, proposed)))
       throw new CopiesError('the legs that can be read have an outdated copy of the log');
     const isUnknown = (this.#known ?? this.epochStore?.reached ?? null) === null;
-    if (doubt !== null && isUnknown && this.#access.mayBeOutdated?.() === true)
+    if (doubt !== null && isUnknown && this.#access.mayBeOutdated?.(present) === true)
       throw new CopiesError('a leg cannot be read, and no witness shows that the others have all data');
   }
 
@@ -347,6 +374,7 @@ export class LogCopies {
     return this.#witnesses.labelOf(label);
   }
 
+  /** A FLUSH waits for this, so a plain mark reaches the disks before the first `await`. */
   async #store(
     session: Session,
     image: Uint8Array,
@@ -354,10 +382,11 @@ export class LogCopies {
     count: number,
     isMarked: IsMarked,
   ): Promise<void> {
-    await repair(session);
-    await writeCopies(session, session.content.takeDue(image, runs, count));
+    if (session.repairs.length > 0) await repair(session);
+    const due = session.content.takeDue(image, runs, count);
+    if (due.length > 0) await writeCopies(session, due);
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
-    if (runs[0] === 0) await updateWanted(session, this.#access);
+    if (runs[0] === 0 && !hasOnlyWanted(session, this.#access)) await updateWanted(session, this.#access);
     // First: a region that any copy calls written is never made equal again, whatever ends this write.
     if (fresh.length > 0 && session.copies.some(this.#firstWrites.isUsed))
       await this.#firstWrites.prepare(fresh, session.copies, sourcesOf(session), (copies, work) =>
@@ -445,6 +474,7 @@ export class LogCopies {
     for (const witness of earlier)
       if (!(await this.#witnesses.write(witness, session.label)) && !isForced)
         throw unwritableWitness({ ...session.label, witness });
+    if (leaves) await this.#propose(session.label);
     if (session.label.epoch === epoch) return this.#beginAndSettle(session, joiners, change, false);
     const label = settle(session.label);
     session.label = label;
@@ -455,6 +485,12 @@ export class LogCopies {
     // The witness stays while a leg leaves, so the next write changes it.
     this.#isWitnessToChange &&= leaves;
     return true;
+  }
+
+  /** A cluster's next writer may reach neither the witness nor a leg that stays. */
+  async #propose({ epoch, tags: [tag = ''] }: Label): Promise<void> {
+    if ((await this.epochStore?.propose?.({ epoch, tag })) === false)
+      throw new CopiesError('a leg has to leave, and the other nodes have not confirmed that');
   }
 
   /** The mirror has given up the file of this machine, which may work again. */

@@ -34,6 +34,9 @@ import type { DryRun } from './create.js';
 const PLUGGED =
   ', with disks that were unplugged and plugged in again. If they lost power, writes since the last fsync may be gone: unmount the file system, and check it';
 
+const AWAITS_REPAIR =
+  'its I/O waits for a leg with all data, or for the witness. Repair that first: a reload would fail the I/O, or wait with it. If the device is lost for good, reboot, and run dmlogctl up --force';
+
 export interface RefreshFlags extends DryRun {
   readonly all?: boolean;
 }
@@ -69,6 +72,8 @@ export async function refresh(
       }),
     );
     if (next.some((line, i) => line !== ordered[i])) plugged.add(name);
+    else if (lines.some((line) => liveLogOf(line, chosen)?.awaitsRepair === true))
+      throw new CommandFailure(ExitCode.NOT_DONE, AWAITS_REPAIR);
     return next;
   };
   if (flags.dryRun === true) {
@@ -138,7 +143,11 @@ function requireAll(uuids: readonly string[], devices: readonly Reload[], refusa
     ];
   });
   if (refusal !== null) problems.push(refusal);
-  const exitCode = devices.some(({ outcome }) => outcome === 'failed') ? ExitCode.SYSTEM : ExitCode.NOT_DONE;
+  const exitCode = devices.some(
+    ({ outcome, error }) => outcome === 'failed' && error?.message !== AWAITS_REPAIR,
+  )
+    ? ExitCode.SYSTEM
+    : ExitCode.NOT_DONE;
   const lost = uuids.filter((uuid) => !found.has(uuid));
   if (lost.length > 0) {
     problems.push(

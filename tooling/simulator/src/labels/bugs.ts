@@ -70,8 +70,8 @@ const WITHOUT_STALE_COPY: Mutation = {
 const ANSWERS_WITHOUT_LOG: Mutation = {
   name: 'a held table answers before it can read its log',
   file: WITHOUT_STALE_COPY.file,
-  find: '  #isEnding = false;',
-  replace: '#isEnding = true;',
+  find: 'then((isInSync) => {',
+  replace: "then((isInSync) => { isInSync ??= this.#seen.every(({ health }) => health === 'A');",
 };
 
 /** A founder leaves the check of the witness to `dmlogctl up`. */
@@ -410,8 +410,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ],
     on: 'labels',
     file: 'packages/daemon/src/state/epoch-store.ts',
-    find: 'reached: isRestored ?',
-    replace: 'reached: false ?',
+    find: "table === 'restored' ? parseJson(StoredEpoch, record.read() ?? '') : null",
+    replace: "table === 'restored' ? ANY_EPOCH : null",
   },
   {
     name: 'a reload calls a leg complete that has lost its copy',
@@ -479,7 +479,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     given: [WITHOUT_STALE_COPY, ...UNCHECKED_ENDS],
     file: 'packages/daemon/src/logs/held-table-queries.ts',
     find: 'if (fallbacks.length > 0 &&',
-    replace: 'if (!facts.hasGate || fallbacks.length > 0 &&',
+    replace: 'if (!this.#table.facts.hasGate || fallbacks.length > 0 &&',
   },
   {
     ...WITHOUT_STALE_COPY,
@@ -527,15 +527,6 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'attempt === PROOF_ATTEMPTS',
     replace: 'true',
     given: [UNAWAITED_WRITTEN, UNSHARED_WRITTEN],
-  },
-  {
-    name: 'a rebuild that is on record is held after a loss of state',
-    seed: 7_610_210,
-    on: 'labels',
-    file: 'packages/daemon/src/logs/labelled-start.ts',
-    find: '&& !isOnRecord',
-    replace: '',
-    given: [ANSWERS_WITHOUT_LOG, ...UNCHECKED_ENDS],
   },
   {
     name: 'a node keeps quiet about a path that fails during a change of legs',

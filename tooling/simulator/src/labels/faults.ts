@@ -8,6 +8,7 @@ import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
 import type { LabelOperator, OperatorSite } from './operator.js';
 import type { LabelFault } from './parameters.js';
+import { drawStaleLegFault, isStopped, legsListedAs } from './stale-leg-faults.js';
 
 /** The world as its faults see it. */
 export interface FaultSite extends OperatorSite {
@@ -43,6 +44,8 @@ export class LabelFaults {
     if (atTarget) return atTarget;
     const atFounder = parameters.meetsFounders && drawFounderFault(this.#site);
     if (atFounder) return atFounder;
+    const atStaleLeg = parameters.staleLegCause && drawStaleLegFault(this.#site);
+    if (atStaleLeg) return atStaleLeg;
     if (parameters.failsLoneLegs) return drawLoneLegFault(this.#site, parameters.labelFaults);
     const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
     if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
@@ -143,6 +146,15 @@ export class LabelFaults {
       case 'loseAllStates':
         for (const leg of legs) if (random.chance(0.5)) this.#fail(leg, random.chance(0.5) ? hosts : [host]);
         return this.#restart(random.shuffled(hosts), true);
+      case 'stopPeers':
+        return this.#stopPeers(host, disk);
+      case 'loseDropper':
+        return this.#loseDropper();
+      case 'loseSources':
+        for (const leg of legs)
+          if (this.#site.ledger.hasAllData(leg)) this.#fail(leg, random.chance(0.5) ? hosts : null);
+        if (random.chance(0.7)) this.#failWitness(host);
+        return random.chance(0.7) ? this.#restart(hosts, true) : this.happen('reload');
       case 'killCommand':
         if (host.command === null) return;
         this.#count(`node ${host.nodeId}: dmlogctl is killed`);
@@ -164,6 +176,33 @@ export class LabelFaults {
   /** Cuts the power of the node that is cut off, if there is one. */
   fence(): void {
     for (const host of this.#site.hosts) if (host.isCutOff) this.#crash(host, 'is fenced');
+  }
+
+  /** Starts the daemons that `stopPeers` has left down. */
+  async startPeers(): Promise<void> {
+    for (const host of this.#site.hosts.filter(isStopped)) await host.startDaemon();
+  }
+
+  #stopPeers(host: LabelHost, disk: LabelledDisk): void {
+    for (const peer of this.#site.hosts.filter((one) => one !== host && one.mayLoseDaemon)) {
+      this.#count(`node ${peer.nodeId}: the daemon dies, and stays down`);
+      peer.killDaemon(false);
+    }
+    this.#fail(disk, [host]);
+  }
+
+  #loseDropper(): Promise<void> {
+    const { hosts, legs } = this.#site;
+    const isAlone = hosts.some(isStopped);
+    const writer = hosts.find((one) => (isAlone ? !isStopped(one) : one.diskIo.isWriting));
+    const dropped = legsListedAs(isAlone ? 'out' : 'leaving', this.#site);
+    const others = hosts.filter((one) => one !== writer);
+    if (writer === undefined || dropped.length === 0) return this.startPeers();
+    this.#cutOff(writer);
+    for (const leg of legs)
+      if (dropped.includes(leg)) this.repair(leg);
+      else this.#fail(leg, others);
+    return this.startPeers();
   }
 
   #cutOff(host: LabelHost): void {

@@ -31,8 +31,17 @@ const FAULTS = [
   'reload',
   'down',
 ] as const;
+
+/**
+ * - `loseSources`: the complete legs of a rebuild fail, mostly with the witness and the runtime state.
+ * - `stopPeers`: a leg fails while only one node has a daemon.
+ * - `loseDropper`: the node that drops a leg is cut off, and the other nodes reach only that leg.
+ */
+export type StaleLegFault = 'loseSources' | 'stopPeers' | 'loseDropper';
+
 export type LabelFault =
   | (typeof FAULTS)[number]
+  | StaleLegFault
   | 'move'
   | 'loseAllStates'
   | 'crash'
@@ -67,6 +76,8 @@ export interface LabelParameters extends LegParameters {
   readonly waitsForHeat: boolean;
   /** Only the daemon of a whole mirror loses its state, and no fault follows until the mirror is whole again. */
   readonly losesStateAlone: boolean;
+  /** The fault that begins a story of `drawStaleLegFault`. Absent: there are none. */
+  readonly staleLegCause?: 'cutPath' | 'stopPeers';
 }
 
 const STREAM = -1;
@@ -96,6 +107,10 @@ const meetsMediaFaults = (seed: number): boolean =>
 
 /** These seeds have three legs and a witness that fails often, so that the log fails during drops. */
 const failsWitnesses = (seed: number): boolean => isInBand(seed, 550_000, 570_000);
+
+/** In these seeds daemons reach only stale legs. In a cluster the second half drops legs while daemons are down. */
+const exposesStaleLegs = (seed: number): boolean => isInBand(seed, 570_000, 580_000);
+const stopsPeers = (seed: number): boolean => isInBand(seed, 575_000, 580_000);
 
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
@@ -174,6 +189,10 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
     commandMsMax: random.pick([20, 200, 600]),
     ...(failsTargets(seed) && TARGET_PARAMETERS),
+    ...(exposesStaleLegs(seed) && {
+      ...{ losesStateAlone: false, integratedFlush: true, resyncRateMax: 8192, load: 0.15 },
+      staleLegCause: clustered && stopsPeers(seed) ? 'stopPeers' : 'cutPath',
+    }),
     ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),
     ...(clustered && meetsFounders(seed) && FOUNDER_PARAMETERS),
   };

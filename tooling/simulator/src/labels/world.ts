@@ -353,6 +353,7 @@ export class LabelWorld implements FaultSite {
       return host === undefined ? null : `reads or writes of node ${host.nodeId} wait`;
     };
     this.story?.('no more faults');
+    await this.#faults.startPeers();
     this.#lostCaches.repair();
     // No leg is dropped without the witness.
     if (this.ledger.lostCache !== null) this.#repairWitness();
@@ -417,6 +418,7 @@ export class LabelWorld implements FaultSite {
     const lacksSource =
       ledger.isLastCopyDead ||
       ledger.isWitnessAhead ||
+      this.hosts.every(isHaltedForDeadLeg) ||
       (lacksWitness && harm.needsWord && this.hosts.some(asksForReboot)) ||
       (lacksWitness && harm.needsWord && ledger.isStateLost && lacksLocalLog(host)) ||
       this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
@@ -495,6 +497,10 @@ export class LabelWorld implements FaultSite {
 
 const asksForReboot = ({ daemon }: LabelHost): boolean =>
   daemon?.running?.status().logs.some(({ cluster }) => cluster?.refusal?.includes('reboot')) === true;
+
+/** The other legs failed before this one died. md too starts from such a leg only by force. */
+const isHaltedForDeadLeg = ({ kernel, mapper }: LabelHost): boolean =>
+  kernel.suspended && mapper.table?.paths.some(({ disk }) => disk?.state === 'dead') === true;
 
 /** singled trusts no copy of the log while a leg of its table is lost, and asks for a reboot. */
 const lacksLocalLog = ({ daemon, mapper }: LabelHost): boolean =>

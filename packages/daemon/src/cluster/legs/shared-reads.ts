@@ -40,7 +40,10 @@ export class SharedReads implements DirectReads {
     if (recorded === null || !coordinator.followsDirective) return unsure('its table is changing');
     if (coordinator.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
     if (!replica.controls.readsAnyLeg) return verdictOf(recorded, 'a node may write the first leg alone');
-    return verdictOf(directive.isTentative === true ? { ...recorded, inTable: 1 } : recorded, null);
+    const isTentative = directive.isTentative === true;
+    // The first leg may not be the only source, and reads have to outlive it then.
+    if (isTentative && recorded.inTable > 2) return unsure('the end of its rebuild is being recorded');
+    return verdictOf(isTentative ? { ...recorded, inTable: 1 } : recorded, null);
   }
 
   /** Other nodes may write the blocks. So the group copies their regions, from the first leg. */

@@ -17,6 +17,7 @@ export function clusterStatusOf({
   fence,
   coordinator,
   standby,
+  doubt,
 }: ReplicaHost): ClusterStatus {
   const { member, state, image } = replica;
   const nodes = [...(state?.nodes.values() ?? [])].sort((a, b) => a.nodeId - b.nodeId);
@@ -26,7 +27,7 @@ export function clusterStatusOf({
     quorate: member?.quorate === true,
     phase: member?.phase ?? 'none',
     mirror: replica.mirror,
-    refusal: replica.refusal,
+    refusal: replica.refusal ?? doubt,
     position: state?.position ?? 0,
     digest: state === null ? null : hex32(state.hash.high) + hex32(state.hash.low),
     writer: member === null || member.writer === 0 ? null : member.writer,

@@ -34,6 +34,8 @@ interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
   readonly standby: SharedStandby | null;
   readonly fence: FenceGate | null;
+  /** Why the last read of a labelled log could not be trusted. Null: it could. */
+  doubt: string | null;
 }
 
 type Judge = NonNullable<ImageRead['judge']>;
@@ -73,9 +75,15 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
   if (isFounding && (replica.isReturning || isUnchecked))
     return (isRead, check) => judgeReconnect(founder, isRead ? image : null, check);
   if (coordinator === null && standby === null) return null;
+  // This node has been out of the group, which may have dropped a leg meanwhile. A start is refused below.
+  const needsProof =
+    replica.wantsSubject &&
+    replica.parameters.labelled === true &&
+    !(isFounding && replica.mirror === 'resuming');
   return async (isRead, check) => {
     if (isFounding && coordinator?.growth.isUnderWay === true && replica.mirror === 'suspended')
       return coordinator.growth.judge(isRead ? readImageRecord(image) : null, coordinator.recorded);
+    if (isRead && needsProof && !(await checkProof(founder, logger))) return UNREAD;
     // A halted table may be older than the record, and is never resumed.
     if (coordinator !== null && replica.mirror === 'suspended') return isRead ? null : UNREAD;
     // So may a table in use, whose node has given up its state for a snapshot that never came.
@@ -216,6 +224,15 @@ async function refuseUnproven(
   if (subject === null || (await isProven(coordinator))) return subject;
   const reason = `${UNPROVEN}: run dmlogctl up again`;
   return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+}
+
+/** Like {@link isProven}, and tells the operator of a failure. */
+async function checkProof(founder: Founder, logger: Logger): Promise<boolean> {
+  const doubt = (await isProven(founder.coordinator)) ? null : `${UNPROVEN}: ${WAYS_OUT}`;
+  if (doubt !== null && founder.doubt === null)
+    logger.error({ uuid: founder.uuid }, `I/O waits, because ${doubt}`);
+  founder.doubt = doubt;
+  return doubt === null;
 }
 
 /** True for bare legs, whose log device is their witness. */

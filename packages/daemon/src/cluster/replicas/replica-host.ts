@@ -48,6 +48,8 @@ export class ReplicaHost {
   readonly standby: SharedStandby | null;
   readonly claims: CopyClaims;
   readonly times = new JoinTimes();
+  /** See {@link judgeFounder}. Null while this node takes part. */
+  doubt: string | null = null;
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
   readonly #otherWriter: OtherWriterCheck | null;
@@ -141,7 +143,7 @@ export class ReplicaHost {
           this.coordinator?.isHalted === true ||
           this.coordinator?.growth.isUnderWay === true,
       );
-      init.labelled.shareEpochs?.(this.#epoch);
+      init.labelled.shareEpochs?.(this.#epoch, false);
     }
     // The copies on the legs need no log in memory to stand in for them.
     this.standby =
@@ -445,6 +447,7 @@ export class ReplicaHost {
       if (!this.io.isPaused) this.#current?.kernel.afterStep();
       this.#current?.copier?.afterStep();
     }
+    if (this.doubt !== null && replica.operational) this.doubt = null;
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
     const joinMs = this.times.afterStep(replica.member);
     if (joinMs !== null) {

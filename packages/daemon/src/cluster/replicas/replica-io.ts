@@ -2,6 +2,7 @@ import type { ClusterEffects, KeptReplica, Replica, ReplicatedState } from '@dml
 import { type NodeState, Presence } from '@dmlog/cluster/internal';
 import { readImageRecord } from '@dmlog/log';
 import { withoutNosync } from '@dmlog/log/internal';
+import { Errno } from '@dmlog/protocol';
 import type { DeviceIo, ImageRead, ImageRuns } from '../../logs/device-io.js';
 import { InterruptedFlush, type LogRegions } from '../../logs/interrupted-flush.js';
 import { ClearChecks } from './clear-checks.js';
@@ -129,7 +130,9 @@ export class ReplicaIo {
       },
     };
     io.read(image, read, (errno, subject) =>
-      step((effects) => replica.imageRead(image, errno, effects, subject)),
+      step((effects) =>
+        replica.imageRead(image, subject?.keepsRecord === true ? Errno.EIO : errno, effects, subject),
+      ),
     );
   }
 

@@ -1,0 +1,82 @@
+import type { DaemonStatus } from '@dmlog/control';
+import { expect, it, onTestFailed, onTestFinished } from 'vitest';
+import { startClusterd } from '../src/clusterd.js';
+import { bootCluster, disk } from '../src/index.js';
+import { DATA_AT, LabelledRig } from './labelled-rig.js';
+import { Rig, SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+
+const lab = useLab();
+
+const BLOCKS_PER_MIB = 256;
+const writeAt = (mib: number): string =>
+  `yes | dd of=/dev/mapper/m bs=4k count=1 seek=${mib * BLOCKS_PER_MIB} iflag=fullblock oflag=direct`;
+const readAt = (mib: number, name: string): string =>
+  `dd if=/dev/mapper/${name} bs=4k count=1 skip=${mib * BLOCKS_PER_MIB} iflag=direct status=none | head -c 4`;
+
+it('a node whose clusterd has missed the drop of a leg does not go on with that leg', async () => {
+  const shared = (size: string) => disk(size, { shared: true });
+  const disks = { a: shared('16M'), b: shared('16M'), c: shared('1M'), log: shared('1M') };
+  const modules = ['dm-delay', 'dm-flakey'];
+  const cluster = await bootCluster(lab(), { machines: 2, twoNode: true, modules, disks });
+  onTestFinished(() => cluster.powerCut());
+  const rigs = await Promise.all(cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b'])));
+  const [first, second] = rigs as [Rig, Rig];
+  onTestFailed(() => console.log(second.singled.process.output().slice(-6000)));
+  await first.ctl('create m /dev/mapper/a /dev/mapper/b --clustered');
+  await second.ctl('import m');
+  await second.ctl('wait m');
+
+  await second.singled.stop('SIGKILL');
+  await first.fail('b');
+  await first.machine.start(`sh -c '${writeAt(1)}'`);
+  await first.singled.process.waitFor('does not take its copy of the log', SLOW.timeout);
+  await cluster.node(1).kill();
+  const before = disks.b.read(0, DATA_AT);
+  await second.fail('a');
+  second.singled = await startClusterd(second.machine, { args: ['--log-level', 'info'] });
+  const refusal = async () => ((await second.singled.status()) as DaemonStatus).logs[0]?.cluster?.refusal;
+  await expect.poll(refusal, SLOW).toContain('no witness shows');
+  expect(disks.b.read(0, DATA_AT).equals(before)).toBe(true);
+
+  await second.heal('a');
+  await second.machine.run(writeAt(2), { timeoutMs: SLOW.timeout });
+  expect(await refusal()).toBeNull();
+});
+
+it("I/O waits for a rebuild's source that fails with the runtime state and the witness", async () => {
+  const [a, b] = [disk('16M'), disk('16M')];
+  const rig = await LabelledRig.boot(lab(), { a, b, w: disk('2M') });
+  const { machine } = rig;
+  onTestFinished(() => machine.powerCut());
+  onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
+  await rig.wrap('a', 'b', 'w');
+  await rig.ctl('create m /dev/mapper/a /dev/mapper/b --witness /dev/mapper/w');
+  await rig.daemon.set({ resyncRateMax: 4096 });
+  await rig.kill('b');
+  await machine.run([8, 6, 4, 2, 0].map(writeAt).join(' && '));
+  await rig.becomes('complete', 'missing');
+  await rig.heal('b');
+  await rig.becomes('complete', 'copying');
+  await rig.daemon.stop('SIGKILL');
+  expect(b.read(DATA_AT + (8 << 20), 1)[0]).toBe(0);
+  await machine.run('rm -r /run/dmlog/state');
+  await Promise.all(['a', 'w'].map(rig.kill));
+  await rig.restartDaemon();
+  await rig.daemon.process.waitFor('A NEW TABLE CANNOT BEGIN', SLOW.timeout);
+
+  const reads = ['m', 'm-dmlog-writes'].map((name) =>
+    machine.run(readAt(8, name), { timeoutMs: SLOW.timeout }),
+  );
+  const waits = async () => ((await rig.daemon.status()) as DaemonStatus).logs[0]?.awaitsRepair;
+  await expect.poll(waits, SLOW).toBe(true);
+  expect((await rig.ctl('refresh m', false)).stderr).toContain('Repair that first');
+  // As a reload that began just before the read.
+  const suspend = 'dmsetup suspend --noflush --nolockfs m-dmlog-writes && dmsetup resume m-dmlog-writes';
+  const resumed = machine.run(suspend, { timeoutMs: SLOW.timeout });
+  await machine.run('sleep 3');
+  await Promise.all(['a', 'w'].map(rig.heal));
+  for (const { stdout } of await Promise.all(reads)) expect(stdout).toBe('y\ny\n');
+  await resumed;
+  await rig.becomes('complete', 'complete');
+});
