@@ -20,7 +20,9 @@ it('a node whose clusterd has missed the drop of a leg does not go on with that 
   const modules = ['dm-delay', 'dm-flakey'];
   const cluster = await bootCluster(lab(), { machines: 2, twoNode: true, modules, disks });
   onTestFinished(() => cluster.powerCut());
-  const rigs = await Promise.all(cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b'])));
+  const rigs = await Promise.all(
+    cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b'], '')),
+  );
   const [first, second] = rigs as [Rig, Rig];
   onTestFailed(() => console.log(second.singled.process.output().slice(-6000)));
   await first.ctl('create m /dev/mapper/a /dev/mapper/b --clustered');

@@ -412,6 +412,8 @@ const STORY_SEEDS = [
   7_570_155,
   // The first of three legs dies while a cluster records the end of a rebuild. Direct reads go on.
   8_571_015,
+  // A node grows the mirror and dies, while another starts it with the old length.
+  8_437_025,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -64,6 +64,7 @@ export const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => 
 export function noFailures(): MirrorFailures {
   const unflushed: string[] = [];
   return {
+    unsound: unflushed,
     all: [],
     unflushed,
     add: () => {},

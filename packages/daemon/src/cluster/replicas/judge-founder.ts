@@ -94,7 +94,7 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
     if (!isFounding) return found;
     const judged = await (standby === null
-      ? refuseUnproven(found, coordinator)
+      ? refuseUnproven(refuseShorter(found, image, replica.parameters), coordinator)
       : standby.judge(isRead ? image : null, found));
     const subject = isRead ? judged : (judged ?? (await refuseUnread(founder)));
     const doubt = subject?.doubt;
@@ -223,6 +223,18 @@ async function refuseUnproven(
 ): Promise<ImageSubject | null> {
   if (subject === null || (await isProven(coordinator))) return subject;
   const reason = `${UNPROVEN}: run dmlogctl up again`;
+  return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+}
+
+/** Another node has grown a labelled mirror since `up` read its length. This table could never write the log. */
+function refuseShorter(
+  subject: ImageSubject | null,
+  image: Uint8Array,
+  { labelled, targetSectors }: LogParameters,
+): ImageSubject | null {
+  if (subject === null || labelled !== true || (readImageRecord(image)?.targetSectors ?? 0) <= targetSectors)
+    return subject;
+  const reason = 'the mirror has grown: run dmlogctl up again';
   return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
 }
 
