@@ -115,6 +115,8 @@ export class ImageWriter {
   /** A write is under way, perhaps for an earlier {@link buffer}. It continues when the state is replaced. */
   #writeUnderWay = false;
   #isHeld = false;
+  /** The image was held since its last read. In a `two_node` cluster the lost node may have had quorum, and set marks. */
+  #wasHeld = false;
 
   constructor(given: ImageWriterInit | PlainImageInit) {
     const init = 'parameters' in given ? given : { ...given, parameters: parametersOf(given) };
@@ -174,6 +176,7 @@ export class ImageWriter {
    */
   hold(isHeld: boolean): void {
     if (this.#isHeld && !isHeld) this.mistrust();
+    this.#wasHeld ||= this.#isHeld && !isHeld;
     this.#isHeld = isHeld;
   }
 
@@ -321,8 +324,9 @@ export class ImageWriter {
     // A writer that transfers its role has reported to the group every mark on the image.
     const knowsAll = member.state.wasWriterTransferred || this.#knowsAll;
     const { isOutdated } = this.outage;
+    const knowsMarks = knowsAll && (isOutdated || !this.#wasHeld);
     const found =
-      knowsAll || (errno !== 0 && !isOutdated) ? null : this.#unknownDirty(image, member.state.clean);
+      knowsMarks || (errno !== 0 && !isOutdated) ? null : this.#unknownDirty(image, member.state.clean);
     const result = found === null ? {} : { entries: runEntries(EntryType.FOUND_DIRTY, found) };
     if (errno !== 0) {
       this.deviceStatus = 'D';
@@ -334,6 +338,7 @@ export class ImageWriter {
     }
     this.#image = image;
     this.#ownMirror = subject;
+    this.#wasHeld = false;
     this.#deviceWorks();
     this.#knowsAll = false;
     if (!knowsAll || (isOutdated && this.#checkIntervalMs === 0)) this.#scheduleCheck(LATE_WRITE_MS);

@@ -78,7 +78,7 @@ const ANSWERS_WITHOUT_LOG: Mutation = {
 const WITHOUT_PROOF: Mutation = {
   name: 'without the proof of a founder',
   file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
-  find: 'refuseUnproven(found, coordinator)',
+  find: 'refuseUnproven(refuseShorter(found, image, replica.parameters), coordinator)',
   replace: 'found',
 };
 

@@ -58,4 +58,12 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     find: 'isLabelled: mirror.labelled !== undefined,',
     replace: '',
   },
+  {
+    name: 'a writer cleans what a lost node has marked before its fencing',
+    seed: 8_576_215,
+    on: 'shared labels',
+    file: 'packages/cluster/src/image/image-writer.ts',
+    find: '(isOutdated || !this.#wasHeld)',
+    replace: 'true',
+  },
 ];
