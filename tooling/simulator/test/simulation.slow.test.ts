@@ -414,6 +414,8 @@ const STORY_SEEDS = [
   8_571_015,
   // A node grows the mirror and dies, while another starts it with the old length.
   8_437_025,
+  // The writer's daemon and the first leg die during a resync. A read waits for the next writer.
+  12_576_108,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -258,6 +258,8 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     // answer).
     if (this.replica.state === null || !(region < this.parameters.regionCount)) return;
     const isInSync = this.replica.controls.readsAnyLeg || this.replica.isInSync(region);
+    // "No" fails a read if the first leg is dead, and the other legs may be usable in a moment.
+    if (!isInSync && this.replica.controls.defersWork && this.replica.operational) return;
     if (!isInSync && this.replica.state.givenUp.get(region)) {
       // No reply until the image shows the region as dirty. The request is repeated then.
       if (!this.replica.imageShowsGivenUp) return;

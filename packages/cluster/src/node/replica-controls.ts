@@ -17,7 +17,7 @@ export class ReplicaControls {
   onRefused: () => void = () => {};
   /** While there is a reason here, this node's kernel gets no region to recover. */
   readonly recoveryHolds = new Set<string>();
-  /** A request for work is left unanswered, for a hold that ends in a moment. */
+  /** Requests for work, and about regions that are out of sync, are left unanswered for a hold that ends in a moment. */
   defersWork = false;
   /** A FLUSH of new marks is not answered. A write to one leg needs no mark, so it waits as for `holdsOneLeg`. */
   holdsMarks = false;
