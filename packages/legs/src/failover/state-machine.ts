@@ -13,6 +13,7 @@
  */
 
 import { isComplete } from '@dmlog/log/internal';
+import { withStaleSecond } from '../read-order.js';
 import {
   type FlapState,
   LEG_PROBE_MS,
@@ -281,7 +282,9 @@ function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation, 
   if (isReady && sectors === undefined) {
     if (regions === null) return commit(draft, { id, next });
     draft.effects.push({ kind: 'dirty', regions });
-    draft.change = { phase: 'dirtying', id, next };
+    // Rule: stale legs are read last. Bare mirrors keep the order that their hand-written tables may have.
+    const used = now.record.holders == null ? next.used : withStaleSecond(next.used, isComplete);
+    draft.change = { phase: 'dirtying', id, next: { ...next, used } };
   } else if (nowMs >= change.untilMs) {
     draft.change = null;
     draft.haltNotBeforeMs = nowMs + PAUSE_MS;

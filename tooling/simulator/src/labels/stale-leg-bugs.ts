@@ -66,4 +66,12 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     find: '(isOutdated || !this.#wasHeld)',
     replace: 'true',
   },
+  {
+    name: 'read order: a cluster ignores it after the failure of a target',
+    seed: 12_527_019,
+    on: 'all faults and shared labels',
+    file: 'packages/daemon/src/cluster/resync/uncopied-reads.ts',
+    find: 'if (plan === null) return false;',
+    replace: 'return false;',
+  },
 ];

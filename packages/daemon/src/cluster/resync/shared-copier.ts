@@ -4,6 +4,7 @@ import { type CopyPlan, legsForResync, suitsCopier } from '@dmlog/legs/internal'
 import type { Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../../base/logging.js';
+import { findLegHealth } from '../../failover/tables.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { LateReply, ServedCopier } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
@@ -15,6 +16,7 @@ import type { CopyClaims } from './copy-claims.js';
 import { HeldQueries, type Query, type Wait } from './held-queries.js';
 import type { IdleKernel } from './idle-kernel.js';
 import { TableLegs } from './table-legs.js';
+import { UncopiedReads } from './uncopied-reads.js';
 
 interface CopierHost {
   readonly uuid: string;
@@ -28,7 +30,10 @@ interface CopierHost {
 
 interface SharedCopierInit {
   readonly host: CopierHost;
-  readonly coordinator: Pick<LegCoordinator, 'copyPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review'>;
+  readonly coordinator: Pick<
+    LegCoordinator,
+    'copyPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review' | 'devices'
+  >;
   readonly limits: CopyLimits;
   readonly lostBlocks: LostBlocks;
   readonly kernel: Pick<IdleKernel, 'wake'>;
@@ -52,6 +57,7 @@ export class SharedCopier implements ServedCopier {
   readonly #init: SharedCopierInit;
   readonly #running: RunningCopies;
   readonly #queries: HeldQueries;
+  readonly #reads: UncopiedReads;
   readonly #report: CopyReport;
   #legs: TableLegs | 'closed' | 'opening' = 'closed';
   /** The identities of the legs that have failed a write. */
@@ -78,6 +84,10 @@ export class SharedCopier implements ServedCopier {
       giveUp: (region) => copies.giveUp(region),
       announce: () => copies.announce(),
       reply: (seq, port, errno) => host.io.whenServing(() => init.reply(seq, port, errno)),
+    });
+    this.#reads = new UncopiedReads({
+      readLetters: () => findLegHealth(init.coordinator.devices.ask, host.uuid),
+      repeat: ({ seq, port }) => host.io.whenServing(() => init.reply(seq, port, Errno.EAGAIN)),
     });
     this.#running = new RunningCopies({
       uuid: host.uuid,
@@ -119,8 +129,10 @@ export class SharedCopier implements ServedCopier {
     if (state === null || (state.inSync.count === state.regionCount && !this.isBusy)) return false;
     this.#finish();
     const region = view.region(0);
-    if (!(region < state.regionCount && this.#queries.hold({ seq: view.seq, port, region, isWrite })))
-      return false;
+    if (!(region < state.regionCount)) return false;
+    const query = { seq: view.seq, port, region, isWrite };
+    if (!this.#queries.hold(query))
+      return this.#reads.takes(query, this.#isUncopiable(query) ? this.#plan : null, effects);
     effects.later();
     queueMicrotask(() => this.#step());
     return true;
@@ -191,6 +203,16 @@ export class SharedCopier implements ServedCopier {
     if (!this.#queries.isEmpty) return true;
     return (
       this.#canResync(plan) && (this.#leasesMore(plan) || this.#init.host.replica.copies.ready.length > 0)
+    );
+  }
+
+  /** A target has failed, and this read needs a copy. The kernel writes such a region only once it is given up. */
+  #isUncopiable({ region, isWrite }: Query): boolean {
+    const { replica } = this.#init.host;
+    const plan = this.#plan;
+    if (isWrite || plan?.copiesBeforeReads !== true || replica.isInSync(region)) return false;
+    return (
+      replica.state?.givenUp.get(region) === false && plan.stale.some(({ id }) => this.#failed.includes(id))
     );
   }
 
