@@ -416,6 +416,8 @@ const STORY_SEEDS = [
   8_437_025,
   // The writer's daemon and the first leg die during a resync. A read waits for the next writer.
   12_576_108,
+  // A used disk misses its zeros, and the daemon dies. The next daemon drops that leg, and copies the region.
+  11_574_057,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -163,11 +163,13 @@ export class LabelLedger extends Ledger {
   }
 
   /** I1, for the legs of a mirror that is in sync. */
-  checkEqual(legs: readonly Disk[]): void {
+  checkEqual(legs: readonly Disk[], isCopyDue = (_region: number): boolean => false): void {
     const short = legs.find((leg) => !this.hasAllData(leg));
     if (short !== undefined)
       throw new SimulationFailure('I1', `the mirror is in sync, and ${short.name} lacks data`);
-    const region = [...this.#touched].find((one) => !this.busy.has(one) && this.#differ(legs, one, false));
+    const region = [...this.#touched].find(
+      (one) => !this.busy.has(one) && !isCopyDue(one) && this.#differ(legs, one, false),
+    );
     if (region !== undefined)
       throw new SimulationFailure('I1', 'the mirror is in sync, and its legs differ', { region });
   }

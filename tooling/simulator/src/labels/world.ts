@@ -299,7 +299,8 @@ export class LabelWorld implements FaultSite {
     const { legs, ledger, hosts } = this;
     // The daemon may drop a leg that has failed under this table, even after its repair.
     const hasSeenFault = hosts.some(({ mapper }) => mapper.table?.hasSeenFault);
-    if (!(hasSeenFault && ledger.isStateLost)) ledger.checkEqual(legs);
+    const isCopyDue = (region: number): boolean => hasSeenFault && legs.every((leg) => !leg.isClean(region));
+    if (!(hasSeenFault && ledger.isStateLost)) ledger.checkEqual(legs, isCopyDue);
     if (ledger.faultCount === 0 || hasSeenFault || this.#isWitnessReturning()) return;
     this.story?.('the mirror is whole');
     this.coverage.saw('labelled mirror seen whole');
