@@ -418,6 +418,8 @@ const STORY_SEEDS = [
   12_576_108,
   // A used disk misses its zeros, and the daemon dies. The next daemon drops that leg, and copies the region.
   11_574_057,
+  // The mirror is removed as the rebuild of a third leg begins. Both sources stay complete.
+  7_231_019,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -53,6 +53,8 @@ export interface CopierInit extends Omit<CopierParts, 'openLegs' | 'stopDirectRe
    * that cannot be opened fails its I/O instead.
    */
   readonly openTableLegs: (mayLackLegs: boolean) => Promise<readonly LegIo[] | null>;
+  /** Whether the mirror's device is being removed, and so shows no table. Never rejects. */
+  readonly isRemoved?: () => Promise<boolean>;
   /** Whether this process may do anything for the log now. */
   readonly isServed: () => boolean;
   /** Runs `run` now, or after a hand-over that fails. */
@@ -412,13 +414,16 @@ export class Copier implements ServedCopier {
       }),
       limits.readPercent(),
     ]);
+    const isRemoved = legs === null && (await this.#init.isRemoved?.()) === true;
     this.#legs =
       legs === null ? 'closed' : { legs, sources: this.#state.legs.flatMap((at) => legs[at] ?? []) };
     if (this.#isClosed) return this.#closeLegs();
     whenServed(() => {
       if (legs === null && copiesQueried(this.#state) && !this.#isClosed) {
         this.#giveUp();
-        this.#cannotCopy(false);
+        // The kernel's copies would make the other sources stale, just before the table ends.
+        if (isRemoved && this.#isOnDemand && this.awaitedRegions.length === 0) this.#inUse = 'unknown';
+        else this.#cannotCopy(false);
         const isHalted = this.#state.mode === ResyncMode.HALTED;
         this.#report.notOpened(error, isHalted);
         if (isHalted) onFailed();

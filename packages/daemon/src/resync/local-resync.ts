@@ -71,6 +71,7 @@ export class LocalResync {
     this.copier = new Copier({
       log,
       openTableLegs: (mayLackLegs) => this.#openLegs(mayLackLegs),
+      isRemoved: async () => (await init.legs?.survey?.(init.uuid).catch(() => undefined)) === null,
       recordFirstAlone: async () => {
         // A pulled leg takes no write, so it cannot get ahead of the others.
         if (mirror.recorded?.devices[0]?.staleSince === null && (await arePulled([0]))) return true;
