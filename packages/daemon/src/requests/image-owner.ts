@@ -34,9 +34,9 @@ export function settleImage(logs: LogRegistry<Served>, resumed: Served, isUsed: 
   for (const [, other] of logs.entries()) {
     if (other.imageKeeper === resumed.imageKeeper || other.device !== resumed.device) continue;
     // A replaced table reconnects for its last FLUSH, while the next one reads the image. Clustered logs take turns
-    // in their group.
-    if (other.log.state === 'resuming' && !isFirst && !other.parameters.clustered)
-      return ImageVerdict.OTHER_TABLE;
+    // in their group. After a restart the next log is `constructed` again, though the image may have its record.
+    const mayHaveBegun = other.log.state === 'resuming' || (other.log.state === 'constructed' && !isUsed);
+    if (mayHaveBegun && !isFirst && !other.parameters.clustered) return ImageVerdict.OTHER_TABLE;
     if (other.log.state !== 'live') continue;
     if (!isFirst || !isUsed) return ImageVerdict.OTHER_TABLE;
     if (!other.giveUpImage()) return ImageVerdict.LATER;

@@ -74,4 +74,12 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     find: 'if (plan === null) return false;',
     replace: 'return false;',
   },
+  {
+    name: "stale leg: a replaced table writes its clean bits under the next table's record",
+    seed: 11_575_252,
+    on: 'all faults and labels',
+    file: 'packages/daemon/src/requests/image-owner.ts',
+    find: "other.log.state === 'constructed' && !isUsed",
+    replace: 'false',
+  },
 ];
