@@ -173,7 +173,9 @@ export const LOG_PROBLEMS = {
           (letter) => letter === 'D' || letter === 'F',
         ),
       `log device ${log.logDevice} of ${title} has failed: the kernel holds writes to the mirror`,
-      `repair it, then dmlogctl refresh ${argument}`,
+      log.awaitsRepair === true
+        ? 'repair a leg that has all data, and the witness'
+        : `repair it, then dmlogctl refresh ${argument}`,
     ),
   'log-missing': shared('log-missing'),
   'log-copy-missing': shared('log-copy-missing'),
