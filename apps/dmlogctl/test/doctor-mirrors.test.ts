@@ -183,6 +183,7 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
     [{ log: { legs: withSdb('copying') } }, /not recorded as complete/],
   ],
   'log-failed': [
+    [{ log: { deviceStatus: 'D', awaitsRepair: true } }, /has all data, and the witness/],
     [{ log: { deviceStatus: 'D' } }, /log device 8:32 of m \(U\) has failed/],
     [{ kernelLog: '3 disk 8:32 F' }, /refresh m/],
   ],
