@@ -172,7 +172,7 @@ it('does the same on a labelled mirror, which also gets a new leg, and starts wi
     await Promise.all(nodes.map((node) => node.heal('a')));
     await runOn(nodes, 'b a');
     await survivor.ctl('leg replace m /dev/mapper/b /dev/mapper/c');
-    await runOn(nodes, 'a c');
+    await runOn(nodes, 'c a');
   });
 
   const [ofVictim, ofSurvivor] = await files.write('node-dies');
@@ -181,7 +181,7 @@ it('does the same on a labelled mirror, which also gets a new leg, and starts wi
   await ofVictim.verify(survivor.machine);
   await ofSurvivor.more();
   await ofSurvivor.end();
-  await runOn([survivor], 'a c');
+  await runOn([survivor], 'c a');
   for (const writer of files.steps.flat()) await writer.verify(survivor.machine);
   await survivor.machine.run(`umount ${MOUNT}`);
   await survivor.ctl('wait m');
