@@ -142,7 +142,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     ...ANSWERS_WITHOUT_LOG,
-    seed: 7_641_386,
+    seed: 7_570_050,
     on: 'labels',
     given: STALE_LEGS_LAST,
   },

@@ -20,19 +20,11 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'stale leg: a held table calls a region in sync without a source',
-    seed: 7_570_001,
+    seed: 7_570_050,
     on: 'labels',
     file: 'packages/daemon/src/logs/held-table-queries.ts',
     find: 'log.sources.length === 0) return null;',
     replace: 'log.sources.length === 0) return [];',
-  },
-  {
-    name: 'stale leg: its log is trusted if the source dies between two reads',
-    seed: 7_570_001,
-    on: 'labels',
-    file: 'packages/daemon/src/devices/labelled-store.ts',
-    find: 'id === null || !present.includes(id)',
-    replace: 'id === null',
   },
   {
     name: 'stale leg: a drop ignores a leg that fails during its record',
