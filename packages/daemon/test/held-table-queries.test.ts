@@ -107,4 +107,5 @@ it('a held table without its log keeps reads waiting, also during a suspend', as
     });
   expect(await readAfter(RequestType.PRESUSPEND)).toBe('waits');
   expect(queries.isWaiting).toBe(true);
+  expect(await readAfter(RequestType.POSTSUSPEND)).toBe('waits');
 });
