@@ -300,6 +300,9 @@ importers:
 
   packages/legs:
     dependencies:
+      '@dmlog/base':
+        specifier: workspace:*
+        version: link:../base
       '@dmlog/bitmap':
         specifier: workspace:*
         version: link:../bitmap

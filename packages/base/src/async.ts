@@ -128,12 +128,18 @@ export async function retryOn<T>(
   return done.value;
 }
 
-/** Returns a function that runs tasks one at a time, in their order. A task that fails stops no other. */
-export function serialQueue(): <T>(task: () => Promise<T>) => Promise<T> {
+/**
+ * Returns a function that runs tasks one at a time, in their order. A task that fails stops no other.
+ * With `isUrgent`, an idle queue begins the task before it returns. Such a task must be an async function, and queue
+ * no other before its first `await`.
+ */
+export function serialQueue(): <T>(task: () => Promise<T>, isUrgent?: boolean) => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();
-  return (task) => {
-    const result = last.then(task);
-    last = result.catch(() => {});
+  let length = 0;
+  const ended = (): number => length--;
+  return (task, isUrgent = false) => {
+    const result = length++ === 0 && isUrgent ? task() : last.then(task);
+    last = result.then(ended, ended);
     return result;
   };
 }

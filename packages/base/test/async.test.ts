@@ -47,3 +47,14 @@ it('runs queued tasks in their order, also after one has failed', async () => {
   await vi.runAllTimersAsync();
   expect(ended).toEqual(['first', 'second']);
 });
+
+it('begins an urgent task at once only in an idle queue', async () => {
+  const enqueue = serialQueue();
+  const begun: number[] = [];
+  const add = (task: number): Promise<number> => enqueue(async () => begun.push(task), true);
+  const both = [add(1), add(2)];
+  expect(begun).toEqual([1]);
+  await Promise.all(both);
+  void add(3);
+  expect(begun).toEqual([1, 2, 3]);
+});

@@ -123,7 +123,6 @@ export {
   writtenAtOf,
 } from './labels/layout.js';
 export { type EpochStore, type FoundLog, LogCopies, type ReadLog } from './labels/log-copies.js';
-export { cachingRecordReader } from './labels/record-cache.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
 export {
   blankLabel,

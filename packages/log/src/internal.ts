@@ -45,6 +45,7 @@ export { isComplete, type LegOrder, matchLegs, orderLegs, sourceFirst } from './
 export { bodyBytes, CONTROL_BYTES, freshControl, KeptState, readRecord } from './log-memory.js';
 export { MarkAhead } from './mark-ahead.js';
 export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN } from './parameters.js';
+export { cachingRecordReader } from './record-cache.js';
 export { areSameRuns, mergeRuns, type RegionRun, type RegionRuns, regionsIn } from './region-runs.js';
 export { LOGS_MAX } from './registry.js';
 export { isRegionRequest, startsWork } from './request-kinds.js';

@@ -14,7 +14,6 @@ import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { type AfterFailedFlush, afterFailedFlush, logUuidOf, PERMIT } from '@dmlog/device-mapper/internal';
 import {
   COPY_BLOCK_BYTES,
-  cachingRecordReader,
   type EpochStore,
   type Label,
   LogCopies,
@@ -22,7 +21,7 @@ import {
   whyNotBehind,
 } from '@dmlog/legs/internal';
 import { readHeader, writeImageRecord } from '@dmlog/log';
-import { outdateHeader } from '@dmlog/log/internal';
+import { cachingRecordReader, outdateHeader } from '@dmlog/log/internal';
 import { copiesAccess, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';

@@ -1,6 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, readHeader, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
-import { BITMAP_OFFSET, IMAGE_MAGIC, isComplete } from '@dmlog/log/internal';
+import { BITMAP_OFFSET, cachingRecordReader, IMAGE_MAGIC, isComplete } from '@dmlog/log/internal';
 import { lengthenImage } from './growth.js';
 import { type Allocate, allEnded, CopiesError, type RawDisk } from './labelled-disk.js';
 import {
@@ -11,7 +11,6 @@ import {
   regionCountOf,
   writtenAtOf,
 } from './layout.js';
-import { cachingRecordReader } from './record-cache.js';
 
 const CLEAN_BLOCK = new Uint8Array(COPY_BLOCK_BYTES).fill(0xff);
 

@@ -1,7 +1,7 @@
+import { serialQueue } from '@dmlog/base';
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, isComplete } from '@dmlog/log/internal';
-import { CallQueue } from './call-queue.js';
 import type { ClusterClaim } from './cluster.js';
 import type { CopiesAccess } from './copies-access.js';
 import { CopyContent, type IsMarked, type LogContent } from './copy-content.js';
@@ -102,7 +102,7 @@ export class LogCopies {
   /** Whether the witness device could be read at the last probe. Null: there was none. */
   #wasWitnessThere: boolean | null = null;
   #isWitnessToChange = false;
-  readonly #queue = new CallQueue();
+  readonly #queue = serialQueue();
   readonly #firstWrites: FirstWrites;
   readonly #witnesses: Witnesses;
 
@@ -131,7 +131,7 @@ export class LogCopies {
 
   /** The next write tries those legs again. */
   retryFailed(): void {
-    void this.#queue.run(async () => this.#session?.failed.clear());
+    void this.#queue(async () => this.#session?.failed.clear());
   }
 
   /** As of the last read or write: the legs that have a current copy. Null: no label was read yet. */
@@ -176,7 +176,7 @@ export class LogCopies {
 
   /** Reads the log anew, also from the members that the table lacks. Writes nothing. */
   findLog(): Promise<FoundLog> {
-    return this.#queue.run(async () => {
+    return this.#queue(async () => {
       const session = await this.#load({ seeksMembers: true });
       await closeAll(session.copies);
       const sources = sourcesOf(session);
@@ -305,7 +305,7 @@ export class LogCopies {
 
   /** Closes the disks, after the calls before it. Never rejects. */
   close(): Promise<void> {
-    return this.#queue.run(() => this.#end());
+    return this.#queue(() => this.#end());
   }
 
   #enqueue<Result>(
@@ -313,7 +313,7 @@ export class LogCopies {
     work: (session: Session) => Promise<Result>,
     isUrgent = false,
   ): Promise<Result> {
-    return this.#queue.run(async () => {
+    return this.#queue(async () => {
       const earlier = this.#session?.content;
       if (rereads) await this.#end();
       this.#session ??= await this.#load({ earlier });

@@ -1,10 +1,8 @@
 import { type RecordedLegs, readImageRecord, writeImageRecord } from '../image-record.js';
 import { changeLegs, isCopying, stopTrackingLegs, wholeLegs } from '../image-subject.js';
 import type { LogParameters } from '../parameters.js';
+import { cachingRecordReader } from '../record-cache.js';
 import type { DiskCore } from './disk-core.js';
-
-/** The record lies in the first sector. */
-const HEAD_BYTES = 512;
 
 /**
  * Whether the kernel may write one leg alone after a failed FLUSH. A labelled table with several legs has
@@ -26,7 +24,7 @@ export class LegRecord {
   /** Each write of the record sets `hasSurvivors`. */
   #hasSurvivors = false;
   /** A cache: the daemon reads the record many times a second. */
-  #parsed: { readonly head: Uint8Array; readonly legs: RecordedLegs | null } | null = null;
+  readonly #readRecord = cachingRecordReader();
   readonly #core: DiskCore;
 
   constructor(core: DiskCore) {
@@ -36,10 +34,7 @@ export class LegRecord {
   /** The legs as the image records them, including a pending change. Null: it has no record. */
   get legs(): RecordedLegs | null {
     if (this.#newLegs !== null || this.#core.log.state === 'constructed') return this.#newLegs;
-    const head = this.#core.shadow.image.subarray(0, HEAD_BYTES);
-    if (this.#parsed === null || this.#parsed.head.some((byte, i) => byte !== head[i]))
-      this.#parsed = { head: Uint8Array.from(head), legs: readImageRecord(head) };
-    return this.#parsed.legs;
+    return this.#readRecord(this.#core.shadow.image);
   }
 
   /** The last change is on stable media. */
