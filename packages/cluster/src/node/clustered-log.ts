@@ -58,9 +58,16 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   get ignoresResume(): boolean {
     if (this.#isUsed) return false;
     if (this.#reconnects > 0 && this.#table.state === 'suspended') return true;
+    if (this.#reconnects > 0 && this.#isLoadedInHalt) return true;
     return (
       (this.#table.replaced || this.#table.state === 'constructed') && !this.#owns && this.replica.isInUse
     );
+  }
+
+  /** The daemon ends a halt with a new table, so it never resumes one that an earlier process has loaded. */
+  get #isLoadedInHalt(): boolean {
+    const { state, reconnected } = this.#table;
+    return state === 'constructed' && !reconnected && this.replica.controls.joinsSuspended;
   }
 
   /** The kernel has repeated its CTR. A RESUME follows. */

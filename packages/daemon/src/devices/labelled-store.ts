@@ -201,7 +201,12 @@ class LabelledMirror implements LabelledLegs {
     return whyNotBehind(own as Label, other as Label);
   };
 
-  readonly findLog: LabelledLegs['findLog'] = () => this.copies.findLog();
+  /** A scan skips disks that are in use, so it would miss a source that only the next table has. */
+  readonly findLog: LabelledLegs['findLog'] = async () => {
+    const live = legsIn(this.#lastLine).map(({ device }) => device);
+    await Promise.allSettled((await this.#heldNumbers()).filter((one) => !live.includes(one)).map(this.look));
+    return this.copies.findLog();
+  };
 
   readonly findSources: LabelledLegs['findSources'] = async () => (await this.findLog()).sources;
 
@@ -321,9 +326,12 @@ class LabelledMirror implements LabelledLegs {
   async #numbers(): Promise<string[]> {
     const line = (await this.#findLine()) ?? this.#lastLine;
     // A node may become the writer during the removal, and has never seen the table then. sysfs still has the legs.
-    if (line === '')
-      return siblingsOf(this.#init.anchor, SYSTEM_ROOTS, { skipsPulled: true }).catch(() => []);
-    return [...new Set(legsIn(line).map(({ device }) => device))];
+    return line === '' ? this.#heldNumbers() : [...new Set(legsIn(line).map(({ device }) => device))];
+  }
+
+  /** The legs of the live table and of the inactive one. */
+  #heldNumbers(): Promise<string[]> {
+    return siblingsOf(this.#init.anchor, SYSTEM_ROOTS, { skipsPulled: true }).catch(() => []);
   }
 
   /** A disk may have got another label since it was last in a table. */
