@@ -78,7 +78,7 @@ describe('status on a terminal', () => {
     );
     expect(formatForTerminal('singled', only, PLAIN)).not.toContain('\x1b');
     const none = formatForTerminal('singled', { ...SEEN, status: daemonStatus([]) }, PLAIN);
-    expect(none).toContain('dmlogctl mirror create');
+    expect(none).toContain('dmlogctl create');
   });
 
   it('has no rate of copying in the first frame of top', () => {

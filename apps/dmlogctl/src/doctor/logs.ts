@@ -205,7 +205,7 @@ export const LOG_PROBLEMS = {
     when(
       cluster?.refusal != null,
       `${title}: refused by the group: ${cluster?.refusal}`,
-      'give all nodes the same table',
+      'do as that reason says; if the tables differ, give all nodes the same table',
     ),
   'node-absent': ({ log: { cluster }, title }) =>
     (cluster?.members ?? [])

@@ -109,7 +109,7 @@ export function formatForTerminal(program: string, sample: StatusSample, display
     const down = troubleText(sample, display.columns);
     const hint = sample.status.declaredMirrors?.length
       ? 'no mirror is up'
-      : 'no mirrors yet: see dmlogctl mirror create --help';
+      : 'no mirrors yet: see dmlogctl create --help';
     return text([...head, ...wrap(hint, display.columns), ...down]);
   }
   return text([...head, ...briefTable(rowsOf(sample), display), ...advice(sample, display)]);

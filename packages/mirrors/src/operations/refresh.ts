@@ -34,8 +34,14 @@ import type { DryRun } from './create.js';
 const PLUGGED =
   ', with disks that were unplugged and plugged in again. If they lost power, writes since the last fsync may be gone: unmount the file system, and check it';
 
-const AWAITS_REPAIR =
-  'its I/O waits for a leg with all data, or for the witness. Repair that first: a reload would fail the I/O, or wait with it. If the device is lost for good, reboot, and run dmlogctl up --force';
+class AwaitsRepair extends CommandFailure {
+  constructor() {
+    super(
+      ExitCode.NOT_DONE,
+      'its I/O waits for a leg with all data, or for the witness. Repair that first: a reload would fail the I/O, or wait with it. If the device is lost for good, reboot, and run dmlogctl up --force',
+    );
+  }
+}
 
 export interface RefreshFlags extends DryRun {
   readonly all?: boolean;
@@ -72,8 +78,7 @@ export async function refresh(
       }),
     );
     if (next.some((line, i) => line !== ordered[i])) plugged.add(name);
-    else if (lines.some((line) => liveLogOf(line, chosen)?.awaitsRepair === true))
-      throw new CommandFailure(ExitCode.NOT_DONE, AWAITS_REPAIR);
+    else if (lines.some((line) => liveLogOf(line, chosen)?.awaitsRepair === true)) throw new AwaitsRepair();
     return next;
   };
   if (flags.dryRun === true) {
@@ -143,11 +148,9 @@ function requireAll(uuids: readonly string[], devices: readonly Reload[], refusa
     ];
   });
   if (refusal !== null) problems.push(refusal);
-  const exitCode = devices.some(
-    ({ outcome, error }) => outcome === 'failed' && error?.message !== AWAITS_REPAIR,
-  )
-    ? ExitCode.SYSTEM
-    : ExitCode.NOT_DONE;
+  const hasFailed = ({ outcome, error }: Reload): boolean =>
+    outcome === 'failed' && !(error instanceof AwaitsRepair);
+  const exitCode = devices.some(hasFailed) ? ExitCode.SYSTEM : ExitCode.NOT_DONE;
   const lost = uuids.filter((uuid) => !found.has(uuid));
   if (lost.length > 0) {
     problems.push(

@@ -27,6 +27,11 @@ import { ReplicaWarnings } from './replica-warnings.js';
 /** Nonces are u32; 0 is left out. */
 const NONCE_END = 2 ** 32;
 
+const UNREADABLE_DEVICE =
+  'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables';
+const UNREADABLE_COPIES =
+  'no current copy of the log can be read, so writes wait: repair the leg that failed last. If it is lost for good, reboot the nodes whose I/O waits, and run dmlogctl up --force';
+
 /**
  * Runs this node's replica of a clustered log. It performs the replica's effects, passes the group's events
  * to it, and sends its messages.
@@ -122,8 +127,7 @@ export class ReplicaHost {
       step: (run) => this.step(run),
       wake: () => this.wake(),
       judge: (read) => judgeFounder(this, read, parts.logger),
-      cannotRead:
-        'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
+      cannotRead: init.labelled === undefined ? UNREADABLE_DEVICE : UNREADABLE_COPIES,
     });
     this.#otherWriter = image === null ? null : new OtherWriterCheck(parts.allocateImage, image.imageBytes);
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
