@@ -75,6 +75,17 @@ export const MODELS: readonly Model[] = [
     },
   },
   {
+    file: 'shared-epochs.pml',
+    writes: 2,
+    faults: 6,
+    counterChecks: {
+      CONFIRM_BEFORE_SETTLED: 'legsDiverge',
+      REFUSE_MISSED_EPOCH: 'legsDiverge',
+      RETURN_NEEDS_PROOF: 'legsDiverge',
+      JOINER_LEARNS_EPOCH: 'legsDiverge',
+    },
+  },
+  {
     file: 'direct.pml',
     writes: 3,
     faults: 3,

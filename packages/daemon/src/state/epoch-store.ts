@@ -21,7 +21,10 @@ export const storedEpochOf = ({ epoch, settled, tags }: Epoch): Epoch => ({
  *
  * @param table `in use`: the mirror was running under a daemon whose state is lost.
  */
-export function openEpochStore(record: RuntimeRecord, table: 'start' | 'restored' | 'in use'): EpochStore {
+export function openEpochStore(
+  record: Pick<RuntimeRecord, 'read' | 'write'>,
+  table: 'start' | 'restored' | 'in use',
+): EpochStore {
   if (table === 'start') record.write(ANY_EPOCH);
   const saved = table === 'restored' ? parseJson(StoredEpoch, record.read() ?? '') : null;
   return {
