@@ -1,40 +1,52 @@
 import type { CopyPlan, Leg, SeenLeg } from '@dmlog/legs/internal';
-import { Effects, ReplyKind } from '@dmlog/log';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { UncopiedReads } from '../src/cluster/resync/uncopied-reads.js';
 
 const QUERY = { seq: 1, port: 0, region: 3, isWrite: false };
 
-/** `order`: `s` for each source of the table, and `t` for the failed target. */
-async function isCalledInSync(order: string, letters: string): Promise<boolean> {
+/** `order`: `s` for each source of the table, and `t` for the target. */
+function planOf(order: string): CopyPlan {
   const legs = [...order].map((id) => ({ id }) as Leg);
   const named = (wanted: string): Leg[] => legs.filter(({ id }) => id === wanted);
-  const plan: CopyPlan = {
-    legs,
-    sources: named('s'),
-    stale: named('t'),
-    copiesBeforeReads: true,
-    isFailing: true,
-  };
-  const effects = new Effects();
-  await new Promise<void>((resolve) => {
-    const ask = (): void => {
-      effects.reset();
-      if (!reads.takes(QUERY, plan, effects) || effects.reply === ReplyKind.VALUE) resolve();
-    };
-    const readLetters = async (): Promise<SeenLeg[]> => [...letters].map((health) => ({ health }) as SeenLeg);
-    const reads: UncopiedReads = new UncopiedReads({ readLetters, repeat: ask });
-    ask();
-  });
-  return effects.reply === ReplyKind.VALUE && effects.first === 1;
+  return { legs, sources: named('s'), stale: named('t'), copiesBeforeReads: true, isFailing: true };
 }
 
+const seenAs = (letters: string): SeenLeg[] =>
+  [...letters].map((health, at) => ({ health, deviceNumber: String(at) }) as SeenLeg);
+
 it.each([
-  ['the first leg works', 'sts', 'AAA', true],
-  ['the other source is read next', 'sts', 'RAA', true],
-  ['only the target is left', 'sts', 'RAR', false],
-  ['the target would be read before a source', 'sst', 'AAA', false],
-  ['the letters cannot be read', 'sts', '', false],
-])('an uncopied region where %s', async (_, order, letters, isInSync) => {
-  expect(await isCalledInSync(order, letters)).toBe(isInSync);
+  ['the first leg works', 'AAA', 'AAA', '', true],
+  ['the other source is read next', 'RAA', 'RAA', '0', true],
+  ['the first leg is dead, and has no letter yet', 'AAA', 'AAA', '0', true],
+  ['only the target is left', 'RAR', 'RAR', '', false],
+  ['the last source is dead, and has no letter yet', 'RAA', 'RAA', '02', false],
+  ['the last source gets a letter during its test', 'RAA', 'RAD', '0', false],
+  ['the letters cannot be read', '', '', '', false],
+])('an uncopied region where %s', async (_, before, after, dead, isInSync) => {
+  const repeat = vi.fn();
+  const reads = new UncopiedReads({
+    readLetters: vi.fn(async () => seenAs(after)).mockResolvedValueOnce(seenAs(before)),
+    canRead: async (number) => !dead.includes(number) || Promise.reject(new Error('EIO')),
+    repeat,
+  });
+  expect(reads.check(QUERY, planOf('sts'))).toBe(true);
+  await vi.waitFor(() => expect(repeat).toHaveBeenCalledWith(QUERY));
+  expect(reads.takeAnswer(QUERY.region)).toBe(isInSync);
+  expect(reads.takeAnswer(QUERY.region)).toBeNull();
+});
+
+it('leaves the query to the log if the target would be read before a source', () => {
+  const reads = new UncopiedReads({ readLetters: vi.fn(), canRead: vi.fn(), repeat: vi.fn() });
+  expect(reads.check(QUERY, planOf('sst'))).toBe(false);
+});
+
+it('tests a leg once while the kernel repeats its query, and answers the last query', async () => {
+  const [repeat, canRead] = [vi.fn(), vi.fn(async () => true)];
+  const reads = new UncopiedReads({ readLetters: async () => seenAs('AAA'), canRead, repeat });
+  for (const seq of [1, 2]) {
+    expect(reads.takeAnswer(QUERY.region)).toBeNull();
+    reads.check({ ...QUERY, seq }, planOf('sts'));
+  }
+  await vi.waitFor(() => expect(repeat.mock.calls).toEqual([[{ ...QUERY, seq: 2 }]]));
+  expect(canRead).toHaveBeenCalledOnce();
 });

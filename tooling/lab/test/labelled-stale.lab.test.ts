@@ -8,17 +8,17 @@ import { useLab } from './support.js';
 
 const lab = useLab();
 
+const MODULES = ['dm-delay', 'dm-flakey'];
 const BLOCKS_PER_MIB = 256;
+const shared = (size: string): ReturnType<typeof disk> => disk(size, { shared: true });
 const writeAt = (mib: number): string =>
   `yes | dd of=/dev/mapper/m bs=4k count=1 seek=${mib * BLOCKS_PER_MIB} iflag=fullblock oflag=direct`;
 const readAt = (mib: number, name: string): string =>
   `dd if=/dev/mapper/${name} bs=4k count=1 skip=${mib * BLOCKS_PER_MIB} iflag=direct status=none | head -c 4`;
 
 it('a node whose clusterd has missed the drop of a leg does not go on with that leg', async () => {
-  const shared = (size: string) => disk(size, { shared: true });
   const disks = { a: shared('16M'), b: shared('16M'), c: shared('1M'), log: shared('1M') };
-  const modules = ['dm-delay', 'dm-flakey'];
-  const cluster = await bootCluster(lab(), { machines: 2, twoNode: true, modules, disks });
+  const cluster = await bootCluster(lab(), { machines: 2, twoNode: true, modules: MODULES, disks });
   onTestFinished(() => cluster.powerCut());
   const rigs = await Promise.all(
     cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b'], '')),
@@ -81,4 +81,34 @@ it("I/O waits for a rebuild's source that fails with the runtime state and the w
   for (const { stdout } of await Promise.all(reads)) expect(stdout).toBe('y\ny\n');
   await resumed;
   await rig.becomes('complete', 'complete');
+});
+
+it('a read survives the first leg of a rebuild that waits for the fencing of a node', async () => {
+  const disks = { a: shared('16M'), b: shared('16M'), c: shared('16M'), log: shared('1M') };
+  const cluster = await bootCluster(lab(), { machines: 2, twoNode: true, modules: MODULES, disks });
+  onTestFinished(() => cluster.powerCut());
+  const config = 'resyncRateMax = 4096\n[cluster]\nfencing = "manual"\n';
+  const rigs = await Promise.all(
+    cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b', 'c'], config)),
+  );
+  const [first, second] = rigs as [Rig, Rig];
+  onTestFailed(() => console.log(first.singled.process.output().slice(-6000)));
+  const log = async () => ((await first.singled.status()) as DaemonStatus).logs[0];
+  const legs = async () => (await log())?.legs?.map(({ state }) => state).sort();
+  await first.ctl('create m /dev/mapper/a /dev/mapper/b /dev/mapper/c --clustered');
+  await second.ctl('import m');
+  await second.ctl('wait m');
+  await first.fail('c');
+  await first.machine.run([0, 2, 4, 6, 8].map(writeAt).join(' && '), { timeoutMs: SLOW.timeout });
+  await expect.poll(legs, SLOW).toEqual(['complete', 'complete', 'missing']);
+  await first.heal('c');
+  await expect.poll(legs, SLOW).toEqual(['complete', 'complete', 'copying']);
+  await Promise.all(rigs.map(({ machine }) => machine.run(readAt(0, 'm-dmlog-writes'))));
+
+  await cluster.node(2).kill();
+  await expect.poll(async () => (await log())?.cluster?.unfenced, SLOW).toEqual([2]);
+  await first.fail('a');
+  const { stdout } = await first.machine.run(readAt(8, 'm-dmlog-writes'), { timeoutMs: SLOW.timeout });
+  expect(stdout).toBe('y\ny\n');
+  expect(disks.c.read(DATA_AT + (8 << 20), 1)[0]).toBe(0);
 });

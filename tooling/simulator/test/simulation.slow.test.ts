@@ -420,6 +420,16 @@ const STORY_SEEDS = [
   11_574_057,
   // The mirror is removed as the rebuild of a third leg begins. Both sources stay complete.
   7_231_019,
+  // A rebuild's target fails in a cluster, and then the first leg. Reads go on.
+  12_527_019,
+  // The last leg dies for good while a cluster drops the other. Only a forced start goes on.
+  12_577_218,
+  // The first leg dies during a rebuild while another node is absent. Reads go on.
+  8_580_027,
+  // clusterd dies after it has loaded the table that ends a halt, and that table reconnects.
+  8_580_034,
+  // A write waits for a source that only the table of `refresh` has.
+  7_577_366,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

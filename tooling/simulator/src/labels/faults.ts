@@ -3,6 +3,7 @@ import { drawFounderFault } from '../dead-legs/founder-faults.js';
 import { drawLoneLegFault, loneLegOf } from '../dead-legs/lone-leg-faults.js';
 import { drawTargetFault, rebuildTargetOf } from '../dead-legs/target-faults.js';
 import { excuse } from '../excuses.js';
+import { drawAbsentNodeFault } from './absent-node-faults.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
@@ -46,6 +47,8 @@ export class LabelFaults {
     if (atFounder) return atFounder;
     const atStaleLeg = parameters.staleLegCause && drawStaleLegFault(this.#site);
     if (atStaleLeg) return atStaleLeg;
+    const atAbsentNode = parameters.rebuildsWithoutNodes && drawAbsentNodeFault(this.#site);
+    if (atAbsentNode) return atAbsentNode;
     if (parameters.failsLoneLegs) return drawLoneLegFault(this.#site, parameters.labelFaults);
     const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
     if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
@@ -110,6 +113,18 @@ export class LabelFaults {
     switch (name) {
       case 'failTarget':
         return this.#fail((rebuildTargetOf(this.#site) as LabelledDisk | null) ?? disk, hosts);
+      case 'failFirst':
+        return this.#fail(
+          (host.mapper.table?.paths[0]?.disk as LabelledDisk | null) ?? disk,
+          random.pick([hosts, [host], null]),
+        );
+      case 'failSources':
+        for (const leg of legs) if (this.#site.ledger.hasAllData(leg)) this.#fail(leg, hosts);
+        return;
+      case 'stopDaemon':
+        return this.#stopDaemons([host]);
+      case 'startPeers':
+        return this.startPeers();
       case 'failLoneLeg':
         return this.#fail(loneLegOf(this.#site) as LabelledDisk, hosts);
       case 'repairLoneLeg':
@@ -147,7 +162,8 @@ export class LabelFaults {
         for (const leg of legs) if (random.chance(0.5)) this.#fail(leg, random.chance(0.5) ? hosts : [host]);
         return this.#restart(random.shuffled(hosts), true);
       case 'stopPeers':
-        return this.#stopPeers(host, disk);
+        this.#stopDaemons(hosts.filter((one) => one !== host));
+        return this.#fail(disk, [host]);
       case 'loseDropper':
         return this.#loseDropper();
       case 'loseSources':
@@ -178,17 +194,16 @@ export class LabelFaults {
     for (const host of this.#site.hosts) if (host.isCutOff) this.#crash(host, 'is fenced');
   }
 
-  /** Starts the daemons that `stopPeers` has left down. */
+  /** Starts the daemons that a fault has left down. */
   async startPeers(): Promise<void> {
     for (const host of this.#site.hosts.filter(isStopped)) await host.startDaemon();
   }
 
-  #stopPeers(host: LabelHost, disk: LabelledDisk): void {
-    for (const peer of this.#site.hosts.filter((one) => one !== host && one.mayLoseDaemon)) {
+  #stopDaemons(hosts: readonly LabelHost[]): void {
+    for (const peer of hosts.filter(({ mayLoseDaemon }) => mayLoseDaemon)) {
       this.#count(`node ${peer.nodeId}: the daemon dies, and stays down`);
       peer.killDaemon(false);
     }
-    this.#fail(disk, [host]);
   }
 
   #loseDropper(): Promise<void> {

@@ -85,6 +85,18 @@ export class LabelLedger extends Ledger {
     return this.#subject.witnesses().map(labelIn).some(isAhead);
   }
 
+  /** As {@link isWitnessAhead} for a cluster's daemons, which hear of a drop when a witness does. */
+  get isGroupAhead(): boolean {
+    const { disks, parameters } = this.#subject;
+    const dropsAll = ({ label: later }: LabelledDisk): boolean =>
+      this.members.every(
+        ({ label }) =>
+          (later?.epoch ?? 0) > (label?.epoch ?? 0) &&
+          later?.legs.some(({ id, state }) => id === label?.leg && state !== 'member'),
+      );
+    return parameters.clustered && disks.some((disk) => disk.state === 'dead' && dropsAll(disk));
+  }
+
   #look(): void {
     const { disks } = this.#subject;
     const witnesses = this.#subject.witnesses();

@@ -47,6 +47,10 @@ export type LabelFault =
   | 'crash'
   | 'cutOff'
   | 'failTarget'
+  | 'failFirst'
+  | 'failSources'
+  | 'stopDaemon'
+  | 'startPeers'
   | 'crashOthers'
   | 'failLoneLeg'
   | 'repairLoneLeg';
@@ -78,6 +82,8 @@ export interface LabelParameters extends LegParameters {
   readonly losesStateAlone: boolean;
   /** The fault that begins a story of `drawStaleLegFault`. Absent: there are none. */
   readonly staleLegCause?: 'cutPath' | 'stopPeers';
+  /** See `drawAbsentNodeFault`. */
+  readonly rebuildsWithoutNodes?: boolean;
 }
 
 const STREAM = -1;
@@ -112,6 +118,8 @@ const failsWitnesses = (seed: number): boolean => isInBand(seed, 550_000, 570_00
 const exposesStaleLegs = (seed: number): boolean => isInBand(seed, 570_000, 580_000);
 const stopsPeers = (seed: number): boolean => isInBand(seed, 575_000, 580_000);
 
+const rebuildsWithoutNodes = (seed: number): boolean => isInBand(seed, 580_000, 585_000);
+
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
 
@@ -121,7 +129,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const nodeIds = clustered ? [1, 2, 3].slice(0, meetsFounders(seed) ? 3 : random.pick([2, 2, 3])) : [1];
   const regionCount = meetsGrowth(seed)
     ? 16
-    : failsTargets(seed) || failsLoneLegs(seed) || losesAllStates(seed)
+    : failsTargets(seed) || failsLoneLegs(seed) || losesAllStates(seed) || rebuildsWithoutNodes(seed)
       ? TARGET_REGION_COUNT
       : random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
@@ -193,6 +201,13 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       ...{ losesStateAlone: false, integratedFlush: true, resyncRateMax: 8192, load: 0.15 },
       staleLegCause: clustered && stopsPeers(seed) ? 'stopPeers' : 'cutPath',
     }),
+    ...(clustered &&
+      rebuildsWithoutNodes(seed) && {
+        ...{ legCount: 3, resyncRateMax: 8192, load: 0.1, rebuildsWithoutNodes: true },
+        ...{ faultRate: 0.0001, aimedFaultRate: 0 },
+        // Direct reads ask no daemon.
+        ...(seed % 3 > 0 && { directNodeIds: [], hotNodeIds: [], waitsForHeat: false }),
+      }),
     ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),
     ...(clustered && meetsFounders(seed) && FOUNDER_PARAMETERS),
   };

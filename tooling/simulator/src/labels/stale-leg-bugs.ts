@@ -1,4 +1,4 @@
-/** Planted bugs that the seeds of `drawStaleLegFault` find. */
+/** Planted bugs that the seeds of `drawStaleLegFault` and `drawAbsentNodeFault` find. */
 import type { Mutation } from '../mutate.js';
 
 export const STALE_LEG_BUGS: readonly Mutation[] = [
@@ -59,12 +59,28 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     replace: 'true',
   },
   {
-    name: 'read order: a cluster ignores it after the failure of a target',
-    seed: 12_527_019,
-    on: 'all faults and shared labels',
-    file: 'packages/daemon/src/cluster/resync/uncopied-reads.ts',
-    find: 'if (plan === null) return false;',
-    replace: 'return false;',
+    name: 'read order: a cluster ignores it for a region that it cannot copy',
+    seed: 8_580_027,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/resync/shared-copier.ts',
+    find: 'this.#needsCopy(query) ? this.#plan : null',
+    replace: 'null',
+  },
+  {
+    name: 'next table: a halted node takes its reconnect for a resume',
+    seed: 8_580_034,
+    on: 'shared labels',
+    file: 'packages/cluster/src/node/clustered-log.ts',
+    find: '&& this.#isLoadedInHalt',
+    replace: '&& false',
+  },
+  {
+    name: 'next table: a held query misses the source that it holds',
+    seed: 7_577_366,
+    on: 'labels',
+    file: 'packages/daemon/src/devices/labelled-store.ts',
+    find: '!live.includes(one)',
+    replace: 'false',
   },
   {
     name: "stale leg: a replaced table writes its clean bits under the next table's record",

@@ -300,7 +300,10 @@ export class LabelWorld implements FaultSite {
     // The daemon may drop a leg that has failed under this table, even after its repair.
     const hasSeenFault = hosts.some(({ mapper }) => mapper.table?.hasSeenFault);
     const isCopyDue = (region: number): boolean => hasSeenFault && legs.every((leg) => !leg.isClean(region));
-    if (!(hasSeenFault && ledger.isStateLost)) ledger.checkEqual(legs, isCopyDue);
+    if (!(hasSeenFault && ledger.isStateLost)) {
+      ledger.checkEqual(legs, isCopyDue);
+      ledger.checkEqual(legs.filter((leg) => this.harm.sound.includes(leg)));
+    }
     if (ledger.faultCount === 0 || hasSeenFault || this.#isWitnessReturning()) return;
     this.story?.('the mirror is whole');
     this.coverage.saw('labelled mirror seen whole');
@@ -419,6 +422,7 @@ export class LabelWorld implements FaultSite {
     const lacksSource =
       ledger.isLastCopyDead ||
       ledger.isWitnessAhead ||
+      ledger.isGroupAhead ||
       this.hosts.every(isHaltedForDeadLeg) ||
       (lacksWitness && harm.needsWord && this.hosts.some(asksForReboot)) ||
       (lacksWitness && harm.needsWord && ledger.isStateLost && lacksLocalLog(host)) ||
@@ -499,9 +503,11 @@ export class LabelWorld implements FaultSite {
 const asksForReboot = ({ daemon }: LabelHost): boolean =>
   daemon?.running?.status().logs.some(({ cluster }) => cluster?.refusal?.includes('reboot')) === true;
 
-/** The other legs failed before this one died. md too starts from such a leg only by force. */
-const isHaltedForDeadLeg = ({ kernel, mapper }: LabelHost): boolean =>
-  kernel.suspended && mapper.table?.paths.some(({ disk }) => disk?.state === 'dead') === true;
+/** clusterd says that it waits for a dead leg, because the others failed earlier. md too needs force then. */
+const isHaltedForDeadLeg = ({ kernel, mapper, daemon }: LabelHost): boolean =>
+  daemon?.running?.status().logs.some(({ cluster }) => cluster?.legTrouble != null) === true &&
+  kernel.suspended &&
+  mapper.table?.paths.some(({ disk }) => disk?.state === 'dead') === true;
 
 /** singled trusts no copy of the log while a leg of its table is lost, and asks for a reboot. */
 const lacksLocalLog = ({ daemon, mapper }: LabelHost): boolean =>

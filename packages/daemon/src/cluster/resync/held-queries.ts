@@ -1,7 +1,7 @@
 import { Errno } from '@dmlog/protocol';
 import type { LateReply } from '../../requests/served.js';
 
-/** A read waits this long for the copy of another node, and then goes to the first leg. */
+/** A read waits this long for the copy of another node, and then goes on without it. */
 const ELSEWHERE_MS_MAX = 1000;
 
 /**

@@ -1,10 +1,10 @@
-import type { CopyFailure } from '@dmlog/block-device/internal';
+import { type CopyFailure, canRead } from '@dmlog/block-device/internal';
 import type { ClusterEffects, Replica } from '@dmlog/cluster';
 import { type CopyPlan, legsForResync, suitsCopier } from '@dmlog/legs/internal';
 import type { Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../../base/logging.js';
-import { findLegHealth } from '../../failover/tables.js';
+import { legHealthReader } from '../../failover/tables.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { LateReply, ServedCopier } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
@@ -86,7 +86,8 @@ export class SharedCopier implements ServedCopier {
       reply: (seq, port, errno) => host.io.whenServing(() => init.reply(seq, port, errno)),
     });
     this.#reads = new UncopiedReads({
-      readLetters: () => findLegHealth(init.coordinator.devices.ask, host.uuid),
+      readLetters: legHealthReader(init.coordinator.devices.ask, host.uuid),
+      canRead,
       repeat: ({ seq, port }) => host.io.whenServing(() => init.reply(seq, port, Errno.EAGAIN)),
     });
     this.#running = new RunningCopies({
@@ -130,11 +131,19 @@ export class SharedCopier implements ServedCopier {
     this.#finish();
     const region = view.region(0);
     if (!(region < state.regionCount)) return false;
-    const query = { seq: view.seq, port, region, isWrite };
-    if (!this.#queries.hold(query))
-      return this.#reads.takes(query, this.#isUncopiable(query) ? this.#plan : null, effects);
+    return this.#takesQuery({ seq: view.seq, port, region, isWrite }, effects);
+  }
+
+  #takesQuery(query: Query, effects: Effects): boolean {
+    const isInSync = this.#reads.takeAnswer(query.region);
+    const plan = this.#needsCopy(query) ? this.#plan : null;
+    if (plan !== null && isInSync !== null) {
+      if (isInSync) effects.value(1);
+      return isInSync;
+    }
+    if (this.#queries.hold(query)) queueMicrotask(() => this.#step());
+    else if (plan === null || !this.#reads.check(query, plan)) return false;
     effects.later();
-    queueMicrotask(() => this.#step());
     return true;
   }
 
@@ -206,14 +215,11 @@ export class SharedCopier implements ServedCopier {
     );
   }
 
-  /** A target has failed, and this read needs a copy. The kernel writes such a region only once it is given up. */
-  #isUncopiable({ region, isWrite }: Query): boolean {
+  /** Whether this is a read of a region that a stale leg lacks. The kernel writes it only once it is given up. */
+  #needsCopy({ region, isWrite }: Query): boolean {
     const { replica } = this.#init.host;
-    const plan = this.#plan;
-    if (isWrite || plan?.copiesBeforeReads !== true || replica.isInSync(region)) return false;
-    return (
-      replica.state?.givenUp.get(region) === false && plan.stale.some(({ id }) => this.#failed.includes(id))
-    );
+    if (isWrite || this.#plan?.copiesBeforeReads !== true || replica.isInSync(region)) return false;
+    return replica.state?.givenUp.get(region) === false;
   }
 
   #waitOf({ region, isWrite }: Query): Wait | null {

@@ -1,55 +1,69 @@
 import { withTimeout } from '@dmlog/base';
-import { areReadLast, type CopyPlan, type Leg, legReadNext, type SeenLeg } from '@dmlog/legs/internal';
-import type { Effects } from '@dmlog/log';
+import { areReadLast, type CopyPlan, type Leg, type SeenLeg } from '@dmlog/legs/internal';
 import { STATUS_MS_MAX } from '../../leg-health/end-check.js';
 import type { Query } from './held-queries.js';
 
 interface UncopiedReadsInit {
   readonly readLetters: () => Promise<readonly SeenLeg[]>;
+  readonly canRead: (deviceNumber: string, offsetSectors: number) => Promise<boolean>;
   /** Has the kernel ask again. */
   readonly repeat: (query: Query) => void;
 }
 
 /**
- * Answers IN_SYNC between the failure of a rebuild's target and its drop, which may wait for another node. "No" would
- * fail the read if the first leg died too (rule: stale legs are read last).
+ * Finds the answer to IN_SYNC for a region of a rebuild that cannot be copied now: its target has failed, or the copy
+ * waits for another node. "No" would fail the read if the first leg died (rule: stale legs are read last).
  */
 export class UncopiedReads {
   readonly #init: UncopiedReadsInit;
-  /** The letters for the query that the kernel is repeating. */
-  #found: { readonly region: number; readonly seen: readonly SeenLeg[] } | null = null;
+  #found: { readonly region: number; readonly isInSync: boolean } | null = null;
+  #waiting: Query | null = null;
+  /** The kernel repeats a query each 15 s. A leg that hangs must not get a read each time. */
+  #isChecking = false;
 
   constructor(init: UncopiedReadsInit) {
     this.#init = init;
   }
 
-  /** Call it for each query. `plan`: null unless this is such a read. True: the log must not see the query. */
-  takes(query: Query, plan: CopyPlan | null, effects: Effects): boolean {
+  /** Call it for each query. Null: the kernel is not repeating a query of {@link check}. */
+  takeAnswer(region: number): boolean | null {
     const found = this.#found;
-    this.#found = null;
-    if (plan === null) return false;
+    this.#found = this.#waiting = null;
+    return found?.region === region ? found.isInSync : null;
+  }
+
+  /** Checks the sources, and has the kernel repeat the query. False: the order of the legs allows only "no". */
+  check(query: Query, plan: CopyPlan): boolean {
     const placesOf = (legs: readonly Leg[]): number[] => legs.map((leg) => plan.legs.indexOf(leg));
-    const sources = placesOf(plan.sources);
-    if (!areReadLast(placesOf(plan.stale), sources)) return false;
-    if (found?.region !== query.region) {
-      effects.later();
-      void this.#readLetters(query);
-      return true;
-    }
-    // The kernel reads a first leg without a failure whatever the answer, and asks again if that read fails.
-    const next = legReadNext(found.seen);
-    if (next !== 0 && !sources.includes(next)) return false;
-    effects.value(1);
+    if (!areReadLast(placesOf(plan.stale), placesOf(plan.sources))) return false;
+    this.#waiting = query;
+    if (!this.#isChecking) void this.#answer(plan);
     return true;
   }
 
-  async #readLetters(query: Query): Promise<void> {
-    const { readLetters, repeat } = this.#init;
-    const seen = await withTimeout(
-      readLetters().catch(() => []),
-      STATUS_MS_MAX,
-    );
-    this.#found = { region: query.region, seen: seen ?? [] };
-    repeat(query);
+  async #answer(plan: CopyPlan): Promise<void> {
+    this.#isChecking = true;
+    const isInSync = await this.#hasSource(plan);
+    this.#isChecking = false;
+    if (this.#waiting === null) return;
+    this.#found = { region: this.#waiting.region, isInSync };
+    this.#init.repeat(this.#waiting);
+  }
+
+  /** The letter of a dead leg can change after the answer. So a source first has to pass a read. */
+  async #hasSource({ legs, sources }: CopyPlan): Promise<boolean> {
+    const before = await this.#readLetters();
+    for (const source of sources) {
+      const place = legs.indexOf(source);
+      const seen = before?.[place];
+      if (seen?.health !== 'A') continue;
+      const works = await this.#init.canRead(seen.deviceNumber, source.offsetSectors).catch(() => false);
+      if (works && (await this.#readLetters())?.[place]?.health === 'A') return true;
+    }
+    return false;
+  }
+
+  #readLetters(): Promise<readonly SeenLeg[] | undefined> {
+    return withTimeout(this.#init.readLetters(), STATUS_MS_MAX).catch(() => undefined);
   }
 }
