@@ -91,7 +91,7 @@ export function unlinkSync(path: string): void {
 }
 
 export function writeFileSync(path: string, bytes: Uint8Array): void {
-  files.set(path, { bytes: bytes.slice().buffer as ArrayBuffer });
+  files.set(path, { bytes: new Uint8Array(bytes).buffer });
 }
 
 export function fstatSync(fd: number): { size: number } {
