@@ -47,6 +47,23 @@ it('… and when a node is back that was taken for dead, as it may have been in 
   expect(isCleanIn(image, 5)).toBe(false);
 });
 
+it('a founder reads the image again if the ring has changed during its read', () => {
+  const daemon = new LoneDaemon('disk', { nodes: [1, 2, 3] });
+  const image = daemon.image as Uint8Array;
+  image.fill(0xff, BITMAP_OFFSET, BITMAP_OFFSET + 1);
+  daemon.holdsReads = true;
+  const log = new ClusteredLog(daemon.replica, false);
+  const resumed = daemon.send(log, 'RESUME');
+  daemon.hears([]);
+  // The other nodes found the log, mark a region, and reboot.
+  image[BITMAP_OFFSET] = 0xff & ~(1 << 5);
+  daemon.hears([2, 3]);
+  daemon.release();
+  daemon.tick(log, 1);
+  expect(resumed()).toBe(0);
+  expect([4, 5].map((region) => daemon.isInSync(log, region))).toEqual([1, 0]);
+});
+
 it.each([
   ['in doubt, when another one may have kept it while this one was cut off', [], true],
   ['overwritten, when this one has kept it all the time', [2, 3], false],

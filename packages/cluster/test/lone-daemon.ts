@@ -67,6 +67,8 @@ export class LoneDaemon {
   failsWrites = false;
   /** The image cannot be read. */
   failsReads = false;
+  /** Reads of the image do not end. */
+  holdsReads = false;
   /** Writes to the image do not end. */
   holdsWrites = false;
   /** Flushes of the legs do not end. */
@@ -151,8 +153,9 @@ export class LoneDaemon {
     this.#step((effects) => this.replica.lostGroup(effects, 'planted'));
   }
 
-  /** Writes to the image, and flushes of the legs, end from now on, those that were held back first. */
+  /** All I/O of the devices ends from now on, what was held back first. */
   release(): void {
+    this.holdsReads = false;
     this.holdsWrites = false;
     this.holdsFlushes = false;
     for (const end of this.#held.splice(0)) end();
@@ -211,7 +214,9 @@ export class LoneDaemon {
     if (readImage) {
       const image = (this.image as Uint8Array).slice();
       const errno = this.failsReads ? Errno.EIO : 0;
-      this.#step((e) => this.replica.imageRead(image, errno, e));
+      const end = (): void => this.#step((e) => this.replica.imageRead(image, errno, e));
+      if (this.holdsReads) this.#held.push(end);
+      else end();
     }
     if (write && this.holdsWrites) this.#held.push(() => this.#write());
     else if (write) this.#write();

@@ -430,6 +430,10 @@ const STORY_SEEDS = [
   8_580_034,
   // A write waits for a source that only the table of `refresh` has.
   7_577_366,
+  // The ring changes while a founder reads the image. No second read overwrites the record that it writes.
+  12_567_356,
+  // A leg without a readable sector is dropped, and comes back with the regions that it missed.
+  11_386_903,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -241,7 +241,9 @@ export class ImageWriter {
 
   // Founding and taking over
 
+  /** A read from an earlier ring does not count: another node may have founded the log since, and written it. */
   found(effects: ClusterEffects, isReconnect = false): void {
+    this.mistrust();
     this.#isReconnect = isReconnect;
     this.#dueRead = 'founding';
     this.#read('founding', effects);

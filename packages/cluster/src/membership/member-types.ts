@@ -21,7 +21,10 @@ export type MemberPhase =
 
 /** A member's callbacks into its log. They are called while an event is handled. */
 export interface MemberListener {
-  /** No member has a state. Make the first one and call `Member.found`, now or later. */
+  /**
+   * No member has a state. Make the first one and call `Member.found`, now or later. The result of an earlier call is
+   * void.
+   */
   found(): void;
   /**
    * Other nodes may have continued with the chosen state, and are gone. Read the image, and call

@@ -11,6 +11,8 @@ export class BadSectors {
   readonly #spoilt = new Set<Disk>();
   /** The disk on which the last such fault has left no readable sector. */
   #unreadable: Disk | null = null;
+  /** singled has dropped that disk. It may be back since, and reads then go to another leg. */
+  #wasDropped = false;
 
   constructor(site: MediaSite) {
     this.#site = site;
@@ -19,6 +21,7 @@ export class BadSectors {
   /** Perhaps the fault of this step. */
   draw(): void {
     const { random, parameters, hosts, story, ledger } = this.#site;
+    this.#wasDropped ||= this.#isDropped;
     if (ledger.faultCount > 0 || !random.chance(parameters.badSectorRate)) return;
     const disk = hosts[0]?.mapper.table?.paths[0]?.disk;
     if (
@@ -30,6 +33,7 @@ export class BadSectors {
       disk.bad.add(random.below(parameters.firstRegionCount ?? parameters.regionCount));
     this.#spoilt.add(disk);
     this.#unreadable = disk.bad.size === parameters.regionCount ? disk : null;
+    this.#wasDropped = false;
     for (const region of disk.bad) ledger.badRegions.add(region);
     this.#site.onMediaFault?.(disk);
     story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
@@ -58,7 +62,13 @@ export class BadSectors {
     const isInUse = hosts.every(
       ({ mapper, kernel }) => kernel.live?.inSync && mapper.table?.paths.some((path) => path.disk === disk),
     );
-    return disk.bad.size === parameters.regionCount || !(isInUse || parameters.clustered);
+    return disk.bad.size === parameters.regionCount || this.#wasDropped || !(isInUse || parameters.clustered);
+  }
+
+  get #isDropped(): boolean {
+    const { hosts, parameters } = this.#site;
+    if (this.#unreadable === null || parameters.clustered) return false;
+    return hosts[0]?.mapper.table?.paths.every(({ disk }) => disk !== this.#unreadable) === true;
   }
 
   /** Says that some are there, or is null. */

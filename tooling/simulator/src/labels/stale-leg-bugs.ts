@@ -59,6 +59,14 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     replace: 'true',
   },
   {
+    name: 'a founder goes on with a read from an earlier ring',
+    seed: 12_567_356,
+    on: 'all faults and shared labels',
+    file: 'packages/cluster/src/image/image-writer.ts',
+    find: 'this.mistrust();\n    this.#isReconnect',
+    replace: 'this.#isReconnect',
+  },
+  {
     name: 'read order: a cluster ignores it for a region that it cannot copy',
     seed: 8_580_027,
     on: 'shared labels',
