@@ -127,7 +127,7 @@ export class SharedCopier implements ServedCopier {
     const isWrite = type === RequestType.IS_REMOTE_RECOVERING;
     if (!isWrite && type !== RequestType.IN_SYNC) return false;
     const { state } = this.#init.host.replica;
-    if (state === null || (state.inSync.count === state.regionCount && !this.isBusy)) return false;
+    if (state === null || (state.inSyncCount === state.regionCount && !this.isBusy)) return false;
     this.#finish();
     const region = view.region(0);
     if (!(region < state.regionCount)) return false;
@@ -215,11 +215,16 @@ export class SharedCopier implements ServedCopier {
     );
   }
 
-  /** Whether this is a read of a region that a stale leg lacks. The kernel writes it only once it is given up. */
+  /**
+   * Whether this is a read of a region that a stale leg may lack. Only a kernel that awaits its reload writes such a
+   * region, and only once it is given up.
+   */
   #needsCopy({ region, isWrite }: Query): boolean {
     const { replica } = this.#init.host;
     if (isWrite || this.#plan?.copiesBeforeReads !== true || replica.isInSync(region)) return false;
-    return replica.state?.givenUp.get(region) === false;
+    const { state, member } = replica;
+    const isReloaded = member !== null && state?.needReload.has(member.self.nodeId) === false;
+    return isReloaded || state?.givenUp.get(region) === false;
   }
 
   #waitOf({ region, isWrite }: Query): Wait | null {
