@@ -147,7 +147,7 @@ describeUnless(browserObstacle())('the status page', () => {
       await route.continue();
     };
     await page.route('**/api/regions?*', removeLogs, { times: 1 });
-    await page.waitForSelector('#none:has-text("dmlogctl mirror create")', { state: 'visible' });
+    await page.waitForSelector('#none:has-text("dmlogctl create")', { state: 'visible' });
     expect(await page.isVisible('#map')).toBe(false);
     expect(errors).toEqual([expect.stringContaining('404')]);
     await page.close();
