@@ -12,6 +12,12 @@ import {
   UNKEPT_REPAIRS,
   WITHOUT_ABSENT_NODES,
 } from '../mutate.js';
+import {
+  READS_WITHOUT_STATE,
+  UNCLAIMED_IMAGE,
+  UNCONFIRMED_DROPS,
+  UNNOTICED_REMOVAL,
+} from '../undone-mends.js';
 
 const LOCAL = 'all faults and dead legs';
 const SHARED = 'all faults and shared dead legs';
@@ -47,7 +53,13 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/logs/served-log.ts',
     find: '&& this.#awaitsReload',
     replace: '&& false',
-    given: [...FAILING_STAND_IN, UNCOPIED_HELD_READS, COPIES_AFTER_LOST_STATE],
+    given: [
+      READS_WITHOUT_STATE,
+      UNNOTICED_REMOVAL,
+      ...FAILING_STAND_IN,
+      UNCOPIED_HELD_READS,
+      COPIES_AFTER_LOST_STATE,
+    ],
   },
   {
     name: 'all faults: a complete leg becomes stale in favour of a pulled one',
@@ -113,7 +125,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/local-resync.ts',
     find: 'hasHeldWrites === true',
     replace: 'false',
-    given: UNCOPIED_HELD_READS,
+    given: [UNCLAIMED_IMAGE, UNCOPIED_HELD_READS],
   },
   {
     name: 'all faults: a disk that is pulled after the check leaves one leg complete',
@@ -142,13 +154,14 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     name: 'all faults: a core log without its state offers a region with a held write',
     seed: 13_170_088,
     on: 'dead log and dead legs',
+    given: READS_WITHOUT_STATE,
   },
   {
     ...UNKEPT_REPAIRS,
     name: 'all faults: a hand-over forgets the repair of a leg that is no longer first',
     seed: 12_161_050,
     on: 'all faults and shared labels',
-    given: SINGLE_COPY_REPORT,
+    given: [UNCONFIRMED_DROPS, SINGLE_COPY_REPORT],
   },
   {
     name: 'all faults: a suspend whose start was missed waits for a held resync',
@@ -157,12 +170,14 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/node/kernel-view.ts',
     find: 'mayHaveStopped',
     replace: 'hasStopped',
+    given: UNCONFIRMED_DROPS,
   },
   {
     ...SINGLE_COPY_REPORT,
     name: 'a reload forgets a leg that misses first writes',
     seed: 8_535_864,
     on: 'shared labels',
+    given: UNCONFIRMED_DROPS,
   },
   {
     ...SHORT_END_CHECK,

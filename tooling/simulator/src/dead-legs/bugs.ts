@@ -26,6 +26,7 @@ import {
   UNWOKEN_KERNELS,
   WITHOUT_WAIT,
 } from '../mutate.js';
+import { EARLY_NOT_IN_SYNC } from '../undone-mends.js';
 
 /** Planted bugs of legs that die. */
 export const LEG_BUGS: readonly Mutation[] = [
@@ -207,6 +208,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
     given: [
+      EARLY_NOT_IN_SYNC,
       EARLY_COUNT,
       EARLY_TESTS,
       UNWOKEN_KERNELS,

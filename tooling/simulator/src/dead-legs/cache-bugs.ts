@@ -15,6 +15,7 @@ import {
   UNCOUNTED_CORE_WRITES,
   UNRECORDED_SURVIVORS,
 } from '../mutate.js';
+import { EARLY_NOT_IN_SYNC, UNNOTICED_REMOVAL } from '../undone-mends.js';
 
 const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
   on: 'dead legs',
@@ -64,7 +65,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: forget the report of a daemon that has left',
     seed: 3_402_717,
-    given: NEVER_TENTATIVE,
+    given: [EARLY_NOT_IN_SYNC, NEVER_TENTATIVE],
   },
   {
     ...change(
@@ -76,7 +77,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: resume with a failed leg whose drop is put off',
     seed: 3_402_717,
-    given: NEVER_TENTATIVE,
+    given: [EARLY_NOT_IN_SYNC, NEVER_TENTATIVE],
   },
   {
     ...change('daemon/src/local-failover/table-events.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),
@@ -110,7 +111,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...DEGRADED,
     name: 'caches: end a resync under an fsync',
     seed: 1_401_053,
-    given: FAILING_STAND_IN,
+    given: [UNNOTICED_REMOVAL, ...FAILING_STAND_IN],
   },
   {
     name: 'the kernel forgets that all legs have failed an fsync',

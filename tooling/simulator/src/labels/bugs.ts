@@ -25,6 +25,14 @@ import {
   WITHOUT_WAIT,
 } from '../mutate.js';
 import {
+  EARLIER_FOUNDING_READ,
+  READS_WITHOUT_STATE,
+  UNCLAIMED_IMAGE,
+  UNCONFIRMED_DROPS,
+  UNPROVEN_RETURNS,
+  UNTESTED_SOURCES,
+} from '../undone-mends.js';
+import {
   ANY_WRITTEN,
   ASKS_FOR_PULLED_LEGS,
   CHECK_BEFORE_DROPS,
@@ -110,6 +118,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a kernel that has seen the end of a rebuild writes its first leg alone',
     seed: 7_641_131,
     on: 'labels',
+    given: READS_WITHOUT_STATE,
   },
   {
     ...REFUSED_RECONNECT,
@@ -122,6 +131,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a node reloads with a disk that was just reported as pulled',
     seed: 12_540_331,
     on: 'all faults and shared labels',
+    given: UNCONFIRMED_DROPS,
   },
   {
     name: 'a snapshot lacks the written regions',
@@ -130,7 +140,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/membership/agreement.ts',
     find: 'takesWritten: true',
     replace: 'takesWritten: false',
-    given: UNAWAITED_WRITTEN,
+    given: [UNCONFIRMED_DROPS, UNAWAITED_WRITTEN],
   },
   {
     name: 'a replaced table takes the image while the next one reads it',
@@ -162,7 +172,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/image/image-writer.ts',
     find: 'COMPARE_RETRIES = 8',
     replace: 'COMPARE_RETRIES = 0',
-    given: WITHOUT_TURNS,
+    given: [UNCONFIRMED_DROPS, WITHOUT_TURNS],
   },
   {
     ...UNAWAITED_WRITTEN,
@@ -181,6 +191,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a node without a path to the log makes all regions written',
     seed: 8_536_569,
     on: 'shared labels',
+    given: [EARLIER_FOUNDING_READ, UNTESTED_SOURCES],
   },
   {
     name: 'a new writer trusts a leg that has left',
@@ -218,6 +229,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a writer leaves the group during its write',
     seed: 8_730_202,
     given: [
+      UNCONFIRMED_DROPS,
       EARLY_TESTS,
       LOADED_TABLES_KNOWN,
       ...KERNEL_COPIES,
@@ -239,6 +251,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
     given: [
+      UNCONFIRMED_DROPS,
       EARLY_TESTS,
       LOADED_TABLES_KNOWN,
       FOUNDER_KNOWS_NO_LOSS,
@@ -316,7 +329,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a node judges its table after another has founded the log',
     seed: 8_750_953,
-    given: [...FIRST_COPY],
+    given: [EARLIER_FOUNDING_READ, ...FIRST_COPY],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
     find: "      replica.member?.phase === 'founding'\n",
@@ -499,7 +512,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a node joins with a disk that was plugged again',
     seed: 8_603_590,
     on: 'labels',
-    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
+    given: [UNPROVEN_RETURNS, ...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
   },
   {
     name: 'a stale leg takes the log only after a first write',
@@ -508,7 +521,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: `${LABELS}/copy-session.ts`,
     find: 'wantedOf(record).some((id) => untried.includes(id))',
     replace: "record.devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''))",
-    given: [EARLY_TESTS, ...KERNEL_COPIES, ...UNCHECKED_ENDS],
+    given: [UNCONFIRMED_DROPS, EARLY_TESTS, ...KERNEL_COPIES, ...UNCHECKED_ENDS],
   },
   {
     name: 'up fails if the daemon makes the mirror meanwhile',
@@ -517,7 +530,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'isPlain ? await remadeLine(name, environment) : null',
     replace: 'null',
-    given: [LOADED_TABLES_KNOWN, WITHOUT_FENCED_LABELS, UNHELD_IMAGE],
+    given: [UNCONFIRMED_DROPS, LOADED_TABLES_KNOWN, WITHOUT_FENCED_LABELS, UNHELD_IMAGE],
   },
   {
     name: 'a node without its state reads a changing epoch only once',
@@ -649,7 +662,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/mirrors/src/operations/labelled-legs.ts',
     find: 'if (mayBeJoining) return null;',
     replace: '',
-    given: NEVER_TENTATIVE,
+    given: [UNCONFIRMED_DROPS, NEVER_TENTATIVE],
   },
   {
     name: 'only the table tells of a forced start',
@@ -667,6 +680,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'if (needsLogBack(legs, reports, withoutLog))',
     replace: 'if (false)',
     given: [
+      UNCONFIRMED_DROPS,
       EARLY_COUNT,
       EARLY_TESTS,
       NEVER_TENTATIVE,
@@ -680,13 +694,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'the drop of one of three legs leaves only the first complete',
     seed: 7_603_436,
     on: 'labels',
+    given: UNCLAIMED_IMAGE,
   },
   { ...WITHOUT_OUTDATE, name: 'a replaced leg leaves before it is stale', seed: 7_780_185, on: 'labels' },
   {
     ...WITHOUT_FENCED_LABELS,
     name: 'two nodes write the labels before one is fenced',
     seed: 8_660_137,
-    given: UNHELD_IMAGE,
+    given: [UNCONFIRMED_DROPS, UNHELD_IMAGE],
     on: 'shared labels',
   },
   {

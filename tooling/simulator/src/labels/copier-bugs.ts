@@ -5,6 +5,7 @@ import {
   SINGLE_COPY_REPORT,
   UNCHECKED_ENDS,
 } from '../mutate.js';
+import { STALE_SHARED_LEGS_LAST, UNCONFIRMED_DROPS } from '../undone-mends.js';
 
 const COPIER = 'packages/daemon/src/cluster/resync/shared-copier.ts';
 const PLAN = 'packages/legs/src/cluster/copy-plan.ts';
@@ -33,7 +34,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'suitsCopier(parameters);',
     replace: 'false;',
-    given: EARLY_TESTS,
+    given: [UNCONFIRMED_DROPS, EARLY_TESTS],
   },
   {
     name: 'copier: a read does not wait for its region',
@@ -42,7 +43,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: PLAN,
     find: 'complete.length > 1 &&',
     replace: 'false &&',
-    given: [EARLY_TESTS, ...UNCHECKED_ENDS],
+    given: [UNCONFIRMED_DROPS, EARLY_TESTS, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: a suspend does not wait for the copies',
@@ -51,7 +52,14 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'if (!this.isBusy) return false;',
     replace: 'return false;',
-    given: [SINGLE_COPY_REPORT, EARLY_TESTS, NEVER_TENTATIVE, UNANNOUNCED, ...UNCHECKED_ENDS],
+    given: [
+      UNCONFIRMED_DROPS,
+      SINGLE_COPY_REPORT,
+      EARLY_TESTS,
+      NEVER_TENTATIVE,
+      UNANNOUNCED,
+      ...UNCHECKED_ENDS,
+    ],
   },
   {
     name: 'copier: a given-up region is read before the stale legs have it',
@@ -60,7 +68,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'isWrite || claims.isCopied(region) ?',
     replace: 'true ?',
-    given: ALWAYS_GIVES_UP,
+    given: [STALE_SHARED_LEGS_LAST, ALWAYS_GIVES_UP],
   },
   {
     name: 'copier: two nodes copy one given-up region',
@@ -70,7 +78,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     find: 'const { member, operational } = this.#init.replica;',
     replace: `this.copied = (one) => (this.#own = { ...this.#own, copied: [...this.#own.copied, one] });
       return region !== null; const { member, operational } = this.#init.replica;`,
-    given: [EARLY_TESTS, ALWAYS_GIVES_UP, UNANNOUNCED],
+    given: [UNCONFIRMED_DROPS, EARLY_TESTS, ALWAYS_GIVES_UP, UNANNOUNCED],
   },
   {
     name: 'copier: a block of a dead source is skipped',

@@ -1,22 +1,26 @@
 /** Planted bugs that the seeds of `drawStaleLegFault` and `drawAbsentNodeFault` find. */
 import type { Mutation } from '../mutate.js';
+import {
+  EARLIER_FOUNDING_READ,
+  READS_WITHOUT_STATE,
+  UNCLAIMED_IMAGE,
+  UNCONFIRMED_DROPS,
+  UNPROVEN_RETURNS,
+  UNTESTED_SOURCES,
+} from '../undone-mends.js';
 
 export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
+    ...UNCONFIRMED_DROPS,
     name: 'stale leg: a writer settles an epoch that no other node knows',
     seed: 8_570_027,
     on: 'shared labels',
-    file: 'packages/legs/src/labels/log-copies.ts',
-    find: 'if (leaves) await this.#propose(session.label);',
-    replace: '',
   },
   {
+    ...UNPROVEN_RETURNS,
     name: 'stale leg: a node that was out of the group needs no witness',
     seed: 8_575_038,
     on: 'shared labels',
-    file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
-    find: 'isRead && needsProof &&',
-    replace: 'false &&',
   },
   {
     name: 'stale leg: a held table calls a region in sync without a source',
@@ -35,12 +39,10 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     replace: 'false &&',
   },
   {
+    ...READS_WITHOUT_STATE,
     name: 'stale leg: reads enter the mirror after the early answers of a lost daemon',
     seed: 7_570_690,
     on: 'labels',
-    file: 'packages/daemon/src/read-path/local-reads.ts',
-    find: '&& this.#log.hasLostState',
-    replace: '&& false',
   },
   {
     name: 'stale leg: the kernel writes one of two sources before that is on record',
@@ -59,20 +61,16 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     replace: 'true',
   },
   {
+    ...EARLIER_FOUNDING_READ,
     name: 'a founder goes on with a read from an earlier ring',
     seed: 12_567_356,
     on: 'all faults and shared labels',
-    file: 'packages/cluster/src/image/image-writer.ts',
-    find: 'this.mistrust();\n    this.#isReconnect',
-    replace: 'this.#isReconnect',
   },
   {
+    ...UNTESTED_SOURCES,
     name: 'read order: a cluster ignores it for a region that it cannot copy',
     seed: 8_580_027,
     on: 'shared labels',
-    file: 'packages/daemon/src/cluster/resync/shared-copier.ts',
-    find: 'this.#needsCopy(query) ? this.#plan : null',
-    replace: 'null',
   },
   {
     name: 'next table: a halted node takes its reconnect for a resume',
@@ -91,11 +89,9 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     replace: 'false',
   },
   {
+    ...UNCLAIMED_IMAGE,
     name: "stale leg: a replaced table writes its clean bits under the next table's record",
     seed: 11_575_252,
     on: 'all faults and labels',
-    file: 'packages/daemon/src/requests/image-owner.ts',
-    find: "other.log.state === 'constructed' && !isUsed",
-    replace: 'false',
   },
 ];

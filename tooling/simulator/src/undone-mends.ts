@@ -1,0 +1,56 @@
+/** Each change undoes a mend. It is a planted bug, or the `given` under which an older seed keeps its course. */
+import { change } from './mutate.js';
+
+export const EARLIER_FOUNDING_READ = change(
+  'cluster/src/image/image-writer.ts',
+  'this.mistrust();\n    this.#isReconnect',
+  'this.#isReconnect',
+);
+
+export const UNCONFIRMED_DROPS = change(
+  'legs/src/labels/log-copies.ts',
+  'if (leaves) await this.#propose(session.label);',
+  '',
+);
+
+export const UNPROVEN_RETURNS = change(
+  'daemon/src/cluster/replicas/judge-founder.ts',
+  'isRead && needsProof &&',
+  'false &&',
+);
+
+export const UNTESTED_SOURCES = change(
+  'daemon/src/cluster/resync/shared-copier.ts',
+  'this.#needsCopy(query) ? this.#plan : null',
+  'null',
+);
+
+export const EARLY_NOT_IN_SYNC = change(
+  'cluster/src/node/clustered-log.ts',
+  '!isInSync && this.replica.controls.defersWork',
+  'false',
+);
+
+export const READS_WITHOUT_STATE = change(
+  'daemon/src/read-path/local-reads.ts',
+  '&& this.#log.hasLostState',
+  '&& false',
+);
+
+export const UNCLAIMED_IMAGE = change(
+  'daemon/src/requests/image-owner.ts',
+  "other.log.state === 'constructed' && !isUsed",
+  'false',
+);
+
+export const UNNOTICED_REMOVAL = change(
+  'daemon/src/resync/copier.ts',
+  'legs === null && (await this.#init.isRemoved?.()) === true',
+  'false',
+);
+
+export const STALE_SHARED_LEGS_LAST = change(
+  'legs/src/failover/state-machine.ts',
+  'now.record.holders == null ?',
+  'true ?',
+);
