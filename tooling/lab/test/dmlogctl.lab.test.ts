@@ -66,7 +66,7 @@ describe('dmlogctl', () => {
     await ctl(machine, 'mirror remove m');
     expect((await singled.status()).logs).toEqual([]);
     // Dirty by repair: the kernel copies these regions, and no others.
-    const repaired = await ctl(machine, `repair ${log} --dirty 3-5 --write --backup /tmp/before`);
+    const repaired = await ctl(machine, `repair ${log} --dirty 3-5 --write --backup /run/before`);
     expect(repaired.stdout).toContain('3, of which 3 were clean: 3-5');
     disks.leg1.write(4 * REGION_BYTES + 100, Buffer.from('copied'));
     await ctl(machine, create);
