@@ -59,7 +59,6 @@ import {
   UNORDERED_PIECES,
   WITHOUT_FENCED_LABELS,
   WITHOUT_OUTDATE,
-  WITHOUT_RESUMED_DROP,
   WITHOUT_RETRY,
   WITHOUT_SCAN,
   WITHOUT_SOURCES,
@@ -496,9 +495,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     ...WITHOUT_STALE_COPY,
-    seed: 7_606_499,
+    seed: 7_570_037,
     on: 'labels',
-    given: [...STALE_LEGS_LAST, ANSWERS_WITHOUT_LOG, WITHOUT_RESUMED_DROP],
   },
   {
     ...FOUNDS_AT_ONCE,

@@ -1,6 +1,6 @@
 /** For `given`, as `WITHOUT_WAIT`: variants of the product under which known seeds find rare bugs. */
 
-import { change, type Mutation } from '../mutate.js';
+import { change } from '../mutate.js';
 
 export const CHECK_BEFORE_DROPS = change(
   'daemon/src/local-failover/survivor-check.ts',
@@ -180,13 +180,6 @@ export const UNNOTICED_RECONNECT = [
     "follower.state.followed === null && (mirror === 'live' || replica.isReturning)",
   ),
 ];
-
-export const WITHOUT_RESUMED_DROP: Mutation = {
-  name: 'a reconnected table whose first leg is being dropped is held',
-  file: 'packages/daemon/src/resync/local-resync.ts',
-  find: 'if (resumed?.sources === undefined || !(await this.#mayCopy())) return subject;',
-  replace: 'return subject;',
-};
 
 /** A node that starts a log with dirty regions does not wait for other nodes. */
 export const FOUNDS_AT_ONCE = change(
