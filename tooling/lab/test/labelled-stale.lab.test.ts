@@ -73,9 +73,9 @@ it("I/O waits for a rebuild's source that fails with the runtime state and the w
   const waits = async () => ((await rig.daemon.status()) as DaemonStatus).logs[0]?.awaitsRepair;
   await expect.poll(waits, SLOW).toBe(true);
   expect((await rig.ctl('refresh m', false)).stderr).toContain('Repair that first');
-  // As a reload that began just before the read.
+  // As a reload that began just before the read. It holds the table lock, so the daemon's reload comes later.
   const suspend = 'dmsetup suspend --noflush --nolockfs m-dmlog-writes && dmsetup resume m-dmlog-writes';
-  const resumed = machine.run(suspend, { timeoutMs: SLOW.timeout });
+  const resumed = machine.run(`flock /dev/mapper/control sh -c '${suspend}'`, { timeoutMs: SLOW.timeout });
   await machine.run('sleep 3');
   await Promise.all(['a', 'w'].map(rig.heal));
   for (const { stdout } of await Promise.all(reads)) expect(stdout).toBe('y\ny\n');
