@@ -218,20 +218,22 @@ export async function queueTraitsOf(
   return `${await tryAttribute(`${queue}/write_cache`)}, discards ${discards}`;
 }
 
-/** Writes that the device has ended. 0 where the kernel does not count them. */
-export async function writeCountOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {
-  const fields = (await tryAttribute(`${roots.sysfsRoot}/dev/block/${deviceNumber}/stat`))?.split(/\s+/);
-  return Number(fields?.[4] ?? 0);
-}
+/** Reads one number of a device's I/O statistics. 0 if the device is gone, or the kernel does not count its I/O. */
+const statistic =
+  (file: 'stat' | 'inflight', field: number) =>
+  async (deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<number> => {
+    const text = await tryAttribute(`${roots.sysfsRoot}/dev/block/${deviceNumber}/${file}`);
+    return Number(text?.split(/\s+/)[field] ?? 0);
+  };
 
-/** Writes that the device has begun and not ended. 0 for a device that is gone. */
-export async function writesInFlightOf(
-  deviceNumber: string,
-  roots: SystemRoots = SYSTEM_ROOTS,
-): Promise<number> {
-  const fields = (await tryAttribute(`${roots.sysfsRoot}/dev/block/${deviceNumber}/inflight`))?.split(/\s+/);
-  return Number(fields?.[1] ?? 0);
-}
+/** Reads that the device has ended. */
+export const readCountOf = statistic('stat', 0);
+/** Writes that the device has ended. */
+export const writeCountOf = statistic('stat', 4);
+/** Reads that the device has begun and not ended. */
+export const readsInFlightOf = statistic('inflight', 0);
+/** Writes that the device has begun and not ended. */
+export const writesInFlightOf = statistic('inflight', 1);
 
 /** The percentage of time that the kernel may spend on the resync of mirrors (dm-raid1.c). */
 export async function readResyncThrottle(roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {

@@ -1,3 +1,4 @@
+import { sleep } from '@dmlog/base';
 import type { CopyPlan, Leg, SeenLeg } from '@dmlog/legs/internal';
 import { expect, it, vi } from 'vitest';
 import { UncopiedReads } from '../src/cluster/resync/uncopied-reads.js';
@@ -14,6 +15,8 @@ function planOf(order: string): CopyPlan {
 const seenAs = (letters: string): SeenLeg[] =>
   [...letters].map((health, at) => ({ health, deviceNumber: String(at) }) as SeenLeg);
 
+const endsEarlierIo = async (): Promise<boolean> => true;
+
 it.each([
   ['the first leg works', 'AAA', 'AAA', '', true],
   ['the other source is read next', 'RAA', 'RAA', '0', true],
@@ -26,6 +29,7 @@ it.each([
   const repeat = vi.fn();
   const reads = new UncopiedReads({
     readLetters: vi.fn(async () => seenAs(after)).mockResolvedValueOnce(seenAs(before)),
+    endsEarlierIo,
     canRead: async (number) => !dead.includes(number) || Promise.reject(new Error('EIO')),
     repeat,
   });
@@ -35,14 +39,37 @@ it.each([
   expect(reads.takeAnswer(QUERY.region)).toBeNull();
 });
 
+it.each([
+  ['fails on the last source', true, false],
+  ['hangs', false, null],
+])('an uncopied region where earlier I/O %s', async (_, ends, isInSync) => {
+  let letters = 'RAA';
+  const repeat = vi.fn();
+  const endLate = vi.fn(async () => {
+    await sleep(10);
+    if (ends) letters = 'RAD';
+    return ends;
+  });
+  const reads = new UncopiedReads({
+    readLetters: async () => seenAs(letters),
+    endsEarlierIo: endLate,
+    canRead: async () => true,
+    repeat,
+  });
+  reads.check(QUERY, planOf('sts'));
+  await vi.waitFor(() => expect(repeat).toHaveBeenCalledWith(QUERY));
+  expect(endLate).toHaveBeenCalledWith(['0', '1', '2']);
+  expect(reads.takeAnswer(QUERY.region)).toBe(isInSync);
+});
+
 it('leaves the query to the log if the target would be read before a source', () => {
-  const reads = new UncopiedReads({ readLetters: vi.fn(), canRead: vi.fn(), repeat: vi.fn() });
+  const reads = new UncopiedReads({ readLetters: vi.fn(), endsEarlierIo, canRead: vi.fn(), repeat: vi.fn() });
   expect(reads.check(QUERY, planOf('sst'))).toBe(false);
 });
 
 it('tests a leg once while the kernel repeats its query, and answers the last query', async () => {
   const [repeat, canRead] = [vi.fn(), vi.fn(async () => true)];
-  const reads = new UncopiedReads({ readLetters: async () => seenAs('AAA'), canRead, repeat });
+  const reads = new UncopiedReads({ readLetters: async () => seenAs('AAA'), endsEarlierIo, canRead, repeat });
   for (const seq of [1, 2]) {
     expect(reads.takeAnswer(QUERY.region)).toBeNull();
     reads.check({ ...QUERY, seq }, planOf('sts'));

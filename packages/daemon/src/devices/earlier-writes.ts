@@ -1,8 +1,15 @@
-/** Waits for the writes and fsyncs that a mirror has under way (rule: earlier writes before the check). */
+/** Waits for the I/O that a mirror has under way (rule: earlier writes before the check). */
 
 import { sleep, withTimeout } from '@dmlog/base';
 import { DeviceError, type SystemRoots } from '@dmlog/block-device';
-import { mapperHoldersOf, SYSTEM_ROOTS, writeCountOf, writesInFlightOf } from '@dmlog/block-device/internal';
+import {
+  mapperHoldersOf,
+  readCountOf,
+  readsInFlightOf,
+  SYSTEM_ROOTS,
+  writeCountOf,
+  writesInFlightOf,
+} from '@dmlog/block-device/internal';
 
 /** The kernel's counts of one device's writes. Reading them waits for no disk. */
 export interface WriteCounter {
@@ -56,7 +63,7 @@ async function poll(
 
 /** Waits until the device is idle, or has ended `rounds` times the writes that it has now. False: the time is over. */
 async function endsQueue(
-  device: WriteCounter,
+  device: Pick<WriteCounter, 'inFlight' | 'ended'>,
   rounds: number,
   msMax: number,
   isWanted: () => boolean,
@@ -101,6 +108,22 @@ export async function awaitLegWrites(find: () => Promise<WriteCounters | null> |
     awaitEarlierWrites({ mirrors: [], legs: (await find())?.legs ?? [] }, () => isWanted);
   await withTimeout(wait(), WORKER_MS_MAX).catch(() => {});
   isWanted = false;
+}
+
+/**
+ * Resolves when these legs have ended the reads and writes that began before this call. False: a leg keeps one for too
+ * long.
+ */
+export async function endsEarlierIo(
+  legs: readonly string[],
+  roots: SystemRoots = SYSTEM_ROOTS,
+): Promise<boolean> {
+  const queues = legs.flatMap((leg) => [
+    { inFlight: () => readsInFlightOf(leg, roots), ended: () => readCountOf(leg, roots) },
+    { inFlight: () => writesInFlightOf(leg, roots), ended: () => writeCountOf(leg, roots) },
+  ]);
+  const ends = queues.map((queue) => endsQueue(queue, QUEUE_ROUNDS, LEGS_MS_MAX, () => true));
+  return (await Promise.all(ends)).every(Boolean);
 }
 
 /**

@@ -4,6 +4,7 @@ import { type CopyPlan, legsForResync, suitsCopier } from '@dmlog/legs/internal'
 import type { Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../../base/logging.js';
+import { endsEarlierIo } from '../../devices/earlier-writes.js';
 import { legHealthReader } from '../../failover/tables.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { LateReply, ServedCopier } from '../../requests/served.js';
@@ -87,6 +88,7 @@ export class SharedCopier implements ServedCopier {
     });
     this.#reads = new UncopiedReads({
       readLetters: legHealthReader(init.coordinator.devices.ask, host.uuid),
+      endsEarlierIo,
       canRead,
       repeat: ({ seq, port }) => host.io.whenServing(() => init.reply(seq, port, Errno.EAGAIN)),
     });

@@ -5,6 +5,8 @@ import type { Query } from './held-queries.js';
 
 interface UncopiedReadsInit {
   readonly readLetters: () => Promise<readonly SeenLeg[]>;
+  /** False: a leg hangs. */
+  readonly endsEarlierIo: (deviceNumbers: readonly string[]) => Promise<boolean>;
   readonly canRead: (deviceNumber: string, offsetSectors: number) => Promise<boolean>;
   /** Has the kernel ask again. */
   readonly repeat: (query: Query) => void;
@@ -46,16 +48,21 @@ export class UncopiedReads {
     const isInSync = await this.#hasSource(plan);
     this.#isChecking = false;
     if (this.#waiting === null) return;
-    this.#found = { region: this.#waiting.region, isInSync };
+    this.#found = isInSync === null ? null : { region: this.#waiting.region, isInSync };
     this.#init.repeat(this.#waiting);
   }
 
-  /** The letter of a dead leg can change after the answer. So a source first has to pass a read. */
-  async #hasSource({ legs, sources }: CopyPlan): Promise<boolean> {
-    const before = await this.#readLetters();
+  /**
+   * Whether a source works, and cannot get a letter before the kernel has chosen a leg. Only the kernel's own I/O sets
+   * letters, and its worker begins none while it waits for this answer. So the earlier I/O has to end first.
+   * Null: a leg hangs.
+   */
+  async #hasSource({ legs, sources }: CopyPlan): Promise<boolean | null> {
+    const before = (await this.#readLetters()) ?? [];
+    if (!(await this.#init.endsEarlierIo(before.map(({ deviceNumber }) => deviceNumber)))) return null;
     for (const source of sources) {
       const place = legs.indexOf(source);
-      const seen = before?.[place];
+      const seen = before[place];
       if (seen?.health !== 'A') continue;
       const works = await this.#init.canRead(seen.deviceNumber, source.offsetSectors).catch(() => false);
       if (works && (await this.#readLetters())?.[place]?.health === 'A') return true;
