@@ -93,7 +93,7 @@ export class TableStarts {
   async #judgeFirst(mirror: WatchedMirror, disk: DiskLog, subject: ImageSubject): Promise<ImageDoubt | null> {
     // A refused log stores no mark, so the kernel must hold its writes.
     const dead = subject.hidesFailures === true ? null : await doubtDeadFirst(disk.legs, subject);
-    if (dead !== null) this.#demote(mirror, dead);
+    if (dead !== null) this.#demoteUnread(mirror, dead, subject);
     return dead;
   }
 
@@ -133,7 +133,7 @@ export class TableStarts {
       if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt);
       const known = mirror.previousLegs ?? (saved?.failedLog === undefined ? null : saved);
       const dead = start === 'default' ? await doubtDeadFirst(known, subject) : null;
-      if (dead !== null) return this.#demote(mirror, dead);
+      if (dead !== null) return this.#demoteUnread(mirror, dead, subject);
       await retry(
         () => memory.record(plan.legs),
         () => mirror.isLive,
@@ -191,6 +191,13 @@ export class TableStarts {
       true,
     );
     if (!isRemoved && mirror.facts.hasWrongFirst) this.#init.resumed(mirror);
+  }
+
+  /** The probe may have met only a bad sector. No program's read finds that once another leg is first. */
+  #demoteUnread(mirror: WatchedMirror, doubt: ImageDoubt, { devices = [] }: ImageSubject): void {
+    const first = devices[0]?.deviceNumber;
+    if (doubt.rightFirst !== undefined && first != null) mirror.facts.unread.push(first);
+    this.#demote(mirror, doubt);
   }
 
   /** The mirror is being resumed, and its first leg is dead. */
