@@ -120,6 +120,15 @@ export class FailedLegs implements MirrorFailures {
     return this.#flushes.size === 0 ? null : Promise.all(this.#flushes);
   }
 
+  /** Only this process knows which leg has failed a flush, or is about to learn it. */
+  get isFlushUnrecorded(): boolean {
+    const { isLive, recorded, survivors } = this.#init.mirror;
+    if (this.#flushes.size > 0 || survivors?.isFlushing === true) return true;
+    const complete = (isLive && this.unflushed.length > 0 && recorded?.devices.filter(isComplete)) || [];
+    const sound = complete.filter(({ deviceNumber }) => !this.unflushed.includes(deviceNumber ?? ''));
+    return sound.length > 0 && sound.length < complete.length;
+  }
+
   addLostCaches(deviceNumbers: readonly string[]): void {
     const { mirror, disk } = this.#init;
     if (!mirror.isLive || deviceNumbers.every((number) => this.unflushed.includes(number))) return;

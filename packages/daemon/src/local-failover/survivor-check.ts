@@ -57,6 +57,8 @@ interface Finding {
 
 /** Finds the legs of a local mirror that are complete when its table ends, and puts them on record. */
 export class SurvivorCheck {
+  /** The check's flush of the legs is under way. */
+  isFlushing = false;
   readonly #init: SurvivorCheckInit;
   readonly #check: EndCheck<Finding | undefined>;
   /** What no letter shows. After `hot-writes` each acknowledged write has still reached all legs. */
@@ -203,7 +205,9 @@ export class SurvivorCheck {
     const finding = Promise.resolve(checkHotWrites()).then(() => deviceOf(probe.ask, uuid));
     // A pulled first leg must be found even if these commands fail, or are late.
     await withTimeout(finding, FLUSH_MS_MAX / 2).catch(() => {});
+    this.isFlushing = true;
     await Promise.all(complete.map(flush));
+    this.isFlushing = false;
     return finding;
   }
 

@@ -249,7 +249,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get flushing(): boolean {
-    return this.#io.isFlushing;
+    return this.#io.isFlushing || this.#mirrorLegs.failures.isFlushUnrecorded;
   }
 
   get awaitsReconnect(): boolean {

@@ -173,7 +173,7 @@ export interface Served {
   readonly reads?: DirectReads | undefined;
   /** Absent: the mirror has no direct writes. */
   readonly hot?: DirectWrites | undefined;
-  /** Whether a flush of the legs is under way. Absent: none. */
+  /** Whether a flush of the legs is under way, or its failure is not on record yet. Absent: neither. */
   readonly flushing?: boolean;
   /** Whether unanswered requests wait to be repeated once the log can answer. Absent: none. */
   readonly owes?: boolean;

@@ -263,6 +263,11 @@ export class LegCoordinator {
     this.#wake();
   }
 
+  /** A surviving leg is being tested with a flush. */
+  get isFlushing(): boolean {
+    return this.#table.legs.proofCount > 0;
+  }
+
   /** As `DirectReads.takeUnreadLegs`. */
   takeUnreadLegs(): string[] {
     const { unread } = this.#table;

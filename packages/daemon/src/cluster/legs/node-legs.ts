@@ -19,6 +19,8 @@ export class NodeLegs {
   readonly numbers = new Map<string, string>();
   /** Identities by `major:minor`. A disk that was plugged again is here under both its numbers. */
   readonly identities = new Map<string, string>();
+  /** Tests under way whose flush may get a leg's only report of a lost cache. */
+  proofCount = 0;
   readonly #devices: NodeDevices;
   readonly #mirror: SharedMirror;
   readonly #probe: LegProbe<string>;
@@ -52,7 +54,10 @@ export class NodeLegs {
   /** Whether the leg can be read, and passes a flush. See `passesFlush`. */
   async works(leg: Leg, onLostCache?: () => void): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
-    return passesFlush(this.onThisNode(leg), this.#devices.search.flush, onLostCache);
+    const flushing = passesFlush(this.onThisNode(leg), this.#devices.search.flush, onLostCache);
+    if (onLostCache === undefined) return flushing;
+    this.proofCount++;
+    return flushing.finally(() => this.proofCount--);
   }
 
   /** The identities of those legs that do not {@link works | work}. */

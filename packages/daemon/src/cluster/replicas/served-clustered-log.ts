@@ -126,7 +126,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   get flushing(): boolean {
-    return this.host.io.isFlushing;
+    return this.host.io.isFlushing || this.host.coordinator?.isFlushing === true;
   }
 
   get awaitsReconnect(): boolean {
