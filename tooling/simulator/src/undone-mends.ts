@@ -54,3 +54,21 @@ export const STALE_SHARED_LEGS_LAST = change(
   'now.record.holders == null ?',
   'true ?',
 );
+
+export const UNREPAIRED_FIRST_LEG = change(
+  'daemon/src/local-failover/table-starts.ts',
+  'mirror.facts.unread.push(first);',
+  ';',
+);
+
+export const UNDRAINED_LEGS = change(
+  'daemon/src/cluster/resync/shared-copier.ts',
+  '      endsEarlierIo,',
+  'endsEarlierIo: async () => true,',
+);
+
+export const EARLY_HAND_OVER = change(
+  'daemon/src/logs/served-log.ts',
+  ' || this.#mirrorLegs.failures.isFlushUnrecorded',
+  '',
+);

@@ -430,6 +430,12 @@ const STORY_SEEDS = [
   8_580_034,
   // A write waits for a source that only the table of `refresh` has.
   7_577_366,
+  // All sources of a rebuild fail just after clusterd has tested them. No read reaches the target.
+  8_585_026,
+  // The first sector of the first leg goes bad just before a reload. It is rewritten.
+  11_436_318,
+  // A leg loses its cache during an upgrade, at the end of a table. The two others stay complete.
+  11_436_147,
   // The ring changes while a founder reads the image. No second read overwrites the record that it writes.
   12_567_356,
   // A leg without a readable sector is dropped, and comes back with the regions that it missed.

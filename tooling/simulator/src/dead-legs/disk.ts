@@ -47,6 +47,7 @@ export class DiskPath implements BlockDevice {
   disk: Disk | null;
   claimedBy: { readonly dead?: boolean } | null = null;
   writesEnded = 0;
+  readsEnded = 0;
   readonly #nodeId: number;
 
   constructor(nodeId: number, number: string, attributes: Record<string, string>, disk: Disk | null) {

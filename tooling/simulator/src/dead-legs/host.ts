@@ -135,6 +135,10 @@ export class Host implements System, MirrorIo {
     return this.mapper.transfers.filter(({ writesTo }) => writesTo === deviceNumber).length;
   }
 
+  readsInFlight(deviceNumber: string): number {
+    return this.mapper.transfers.filter(({ readsFrom }) => readsFrom === deviceNumber).length;
+  }
+
   get readDevice(): System['readDevice'] {
     const { reads } = this.mapper;
     return reads?.live == null ? null : { line: reads.live.line, held: reads.held };
@@ -374,7 +378,7 @@ export class Host implements System, MirrorIo {
   readonly #moves: (() => boolean)[] = [
     () => this.mapper.step() || this.kernel.step(this.nowMs),
     () => {
-      if (this.isCutOff && this.#site.parameters.meetsFounders) return false;
+      if (this.delaysTransfers()) return false;
       const { transfers } = this.mapper;
       const [one] = transfers.splice(this.random.below(transfers.length), 1);
       one?.run();
@@ -383,6 +387,11 @@ export class Host implements System, MirrorIo {
     () => this.daemon?.runJob() === true || this.#other?.runJob() === true,
     () => this.daemon?.runTimer() === true || this.#other?.runTimer() === true,
   ];
+
+  /** True: no I/O of the mirror reaches a leg in this step. */
+  protected delaysTransfers(): boolean {
+    return this.isCutOff && this.#site.parameters.meetsFounders === true;
+  }
 
   /** Something happens here, if anything can. False: nothing could. */
   step(): boolean {

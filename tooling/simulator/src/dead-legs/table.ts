@@ -13,6 +13,8 @@ export interface Transfer {
   readonly writesTo?: string | undefined;
   /** The region of such a write. */
   readonly writes?: number | undefined;
+  /** The number of the device, for a read of the mirror. */
+  readonly readsFrom?: string | undefined;
 }
 
 /** A loaded table: its line, and the I/O to the devices that it names. */
@@ -97,10 +99,12 @@ export class Table implements TableLegs, LegIo {
       const flush = (): boolean => path.isStandIn || (path.works && path.flush());
       const ok = isFlush ? flush() : reads === undefined ? path.works : path.canRead(reads);
       if (reads === undefined) path.writesEnded++;
+      else path.readsEnded++;
       this.#site.story?.(`node ${this.#nodeId}   ${path.name} ${ok ? 'does' : 'fails'} ${what}`);
       if (ok) act(path);
       done(ok);
     };
-    this.#transfers.push({ run, tear, writes, writesTo: reads === undefined ? path.number : undefined });
+    const direction = reads === undefined ? { writesTo: path.number } : { readsFrom: path.number };
+    this.#transfers.push({ run, tear, writes, ...direction });
   }
 }

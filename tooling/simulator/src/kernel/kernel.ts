@@ -156,6 +156,13 @@ export class Kernel {
     else this.#io.ended(bio, false);
   }
 
+  /** The region of an IN_SYNC that the worker is about to repeat, because the daemon now has an answer. */
+  get repeatedRegion(): number | undefined {
+    const repeats = ({ request, isRepeating, state }: Thread): boolean =>
+      isRepeating && state === ThreadState.ASKS && request?.type === RequestType.IN_SYNC;
+    return this.#threads.find(repeats)?.request?.words[0];
+  }
+
   /** A bio that a table was given has left it. */
   bioLeft(bio: Bio, isRequeued = false): void {
     this.#inFlight--;

@@ -132,6 +132,7 @@ export class RequestProxy {
     this.#forget(thread);
     if (reply.error === -Errno.EAGAIN) {
       this.again++;
+      thread.isRepeating = true;
       thread.state = ThreadState.ASKS;
       return;
     }

@@ -53,6 +53,8 @@ export class Thread {
   readonly name: string;
   state: ThreadState = ThreadState.READY;
   request: Request | null = null;
+  /** Its request got EAGAIN. */
+  isRepeating = false;
   /** Under which its request was sent last. */
   seq = 0;
   /** When it wakes up, or sends again. */
@@ -70,6 +72,7 @@ export class Thread {
   run(nowMs: number): void {
     const reply = this.reply;
     this.reply = null;
+    this.isRepeating = false;
     const { done, value } = reply === null ? this.#body.next() : this.#body.next(reply);
     if (done === true) {
       this.state = ThreadState.ENDED;

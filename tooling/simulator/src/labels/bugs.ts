@@ -26,6 +26,7 @@ import {
 } from '../mutate.js';
 import {
   EARLIER_FOUNDING_READ,
+  EARLY_HAND_OVER,
   READS_WITHOUT_STATE,
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
@@ -586,6 +587,12 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
     find: ': next !== 0',
     replace: ': false',
+  },
+  {
+    ...EARLY_HAND_OVER,
+    name: 'an upgrade forgets which leg has lost its cache',
+    seed: 11_436_147,
+    on: 'all faults and labels',
   },
   {
     name: 'an upgrade under a held table makes a source stale',

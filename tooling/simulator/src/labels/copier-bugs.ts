@@ -5,7 +5,7 @@ import {
   SINGLE_COPY_REPORT,
   UNCHECKED_ENDS,
 } from '../mutate.js';
-import { STALE_SHARED_LEGS_LAST, UNCONFIRMED_DROPS } from '../undone-mends.js';
+import { STALE_SHARED_LEGS_LAST, UNCONFIRMED_DROPS, UNREPAIRED_FIRST_LEG } from '../undone-mends.js';
 
 const COPIER = 'packages/daemon/src/cluster/resync/shared-copier.ts';
 const PLAN = 'packages/legs/src/cluster/copy-plan.ts';
@@ -87,5 +87,11 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: 'packages/block-device/src/lost-block.ts',
     find: 'for (const source of sources)',
     replace: 'for (const source of [])',
+  },
+  {
+    ...UNREPAIRED_FIRST_LEG,
+    name: 'repair: a bad sector that only the probe of the first leg has met stays',
+    seed: 11_436_318,
+    on: 'all faults and labels',
   },
 ];

@@ -7,6 +7,7 @@ import { drawAbsentNodeFault } from './absent-node-faults.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
+import { drawLateFailure } from './late-failures.js';
 import type { LabelOperator, OperatorSite } from './operator.js';
 import type { LabelFault } from './parameters.js';
 import { drawStaleLegFault, isStopped, legsListedAs } from './stale-leg-faults.js';
@@ -39,6 +40,7 @@ export class LabelFaults {
   /** The fault of this step, if it has one. */
   draw(): LabelFault | null {
     const { random, parameters, hosts, harm, ledger, exposure } = this.#site;
+    if (parameters.failsSourcesLate) return exposure.isUncovered ? null : drawLateFailure(this.#site);
     if (random.chance(REPAIR_CHANCE)) return 'repair';
     if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
     const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.labelFaults);
@@ -120,6 +122,10 @@ export class LabelFaults {
         );
       case 'failSources':
         for (const leg of legs) if (this.#site.ledger.hasAllData(leg)) this.#fail(leg, hosts);
+        return;
+      case 'failUnderRead':
+        await this.happen('failSources');
+        for (const { mapper } of hosts) for (const { run } of mapper.transfers.splice(0)) run();
         return;
       case 'stopDaemon':
         return this.#stopDaemons([host]);

@@ -7,6 +7,7 @@ import { ROUTES_NAME } from '../dead-legs/routes-device.js';
 import { type LabelledSystem, MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER } from '../system/system.js';
 import { settleInNameOf } from '../virtual-time.js';
 import { DiskIo } from './disk-io.js';
+import { delaysLegs } from './late-failures.js';
 import type { LabelSite, Machine } from './site.js';
 
 /** A machine in one boot, on which dmlogctl runs as a process of its own. */
@@ -19,10 +20,12 @@ export class LabelHost extends Host {
   /** `remove --deferred`: the inner devices go as soon as nothing lies on them. */
   #isDeferred = false;
   #isRemoving = false;
+  readonly #site: LabelSite;
 
   constructor(site: LabelSite, nodeId: number, boot: number, machine: Machine) {
     super(site, nodeId, boot, new Map());
     const io = new DiskIo(site, nodeId);
+    this.#site = site;
     this.machine = machine;
     this.diskIo = io;
     this.labelled = {
@@ -70,6 +73,10 @@ export class LabelHost extends Host {
     if (command === null) return super.step();
     const own = (): boolean => command.runJob() || command.runTimer();
     return this.random.chance(0.4) ? own() || super.step() : super.step() || own();
+  }
+
+  protected override delaysTransfers(): boolean {
+    return super.delaysTransfers() || delaysLegs(this.#site);
   }
 
   override get nextMs(): number {

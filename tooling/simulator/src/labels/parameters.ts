@@ -15,6 +15,7 @@ import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from '../dead-le
 import { familyOf, isInBand, listsNodes, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
+import { failsSourcesLate, LATE_FAILURE_PARAMETERS } from './late-failures.js';
 
 const FAULTS = [
   'cutPath',
@@ -49,6 +50,7 @@ export type LabelFault =
   | 'failTarget'
   | 'failFirst'
   | 'failSources'
+  | 'failUnderRead'
   | 'stopDaemon'
   | 'startPeers'
   | 'crashOthers'
@@ -84,6 +86,8 @@ export interface LabelParameters extends LegParameters {
   readonly staleLegCause?: 'cutPath' | 'stopPeers';
   /** See `drawAbsentNodeFault`. */
   readonly rebuildsWithoutNodes?: boolean;
+  /** See `drawLateFailure`. */
+  readonly failsSourcesLate?: boolean;
 }
 
 const STREAM = -1;
@@ -129,7 +133,11 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const nodeIds = clustered ? [1, 2, 3].slice(0, meetsFounders(seed) ? 3 : random.pick([2, 2, 3])) : [1];
   const regionCount = meetsGrowth(seed)
     ? 16
-    : failsTargets(seed) || failsLoneLegs(seed) || losesAllStates(seed) || rebuildsWithoutNodes(seed)
+    : failsTargets(seed) ||
+        failsLoneLegs(seed) ||
+        losesAllStates(seed) ||
+        rebuildsWithoutNodes(seed) ||
+        failsSourcesLate(seed)
       ? TARGET_REGION_COUNT
       : random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
@@ -208,6 +216,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
         // Direct reads ask no daemon.
         ...(seed % 3 > 0 && { directNodeIds: [], hotNodeIds: [], waitsForHeat: false }),
       }),
+    ...(clustered && failsSourcesLate(seed) && LATE_FAILURE_PARAMETERS),
     ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),
     ...(clustered && meetsFounders(seed) && FOUNDER_PARAMETERS),
   };

@@ -1,10 +1,11 @@
-/** Planted bugs that the seeds of `drawStaleLegFault` and `drawAbsentNodeFault` find. */
+/** Planted bugs that the seeds of `drawStaleLegFault`, `drawAbsentNodeFault` and `drawLateFailure` find. */
 import type { Mutation } from '../mutate.js';
 import {
   EARLIER_FOUNDING_READ,
   READS_WITHOUT_STATE,
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
+  UNDRAINED_LEGS,
   UNPROVEN_RETURNS,
   UNTESTED_SOURCES,
 } from '../undone-mends.js';
@@ -70,6 +71,12 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...UNTESTED_SOURCES,
     name: 'read order: a cluster ignores it for a region that it cannot copy',
     seed: 8_580_027,
+    on: 'shared labels',
+  },
+  {
+    ...UNDRAINED_LEGS,
+    name: 'read order: a source is tested before the earlier I/O has ended',
+    seed: 8_585_026,
     on: 'shared labels',
   },
   {

@@ -20,11 +20,21 @@ export async function realpath(path: string): Promise<string> {
   return path;
 }
 
+function inFlightOf(number: string): string {
+  const { system } = caller();
+  return `${system.readsInFlight(number)} ${system.writesInFlight(number)}`;
+}
+
+function statOf(number: string): string {
+  const device = caller().system.devices.get(number);
+  return `${device?.readsEnded ?? 0} 0 0 0 ${device?.writesEnded ?? 0}`;
+}
+
 export async function readFile(path: string): Promise<string> {
   const { number, file } = split(path);
   if (path === `${MIRROR}/dev`) return MIRROR_NUMBER;
-  if (file === 'inflight') return caller().later(() => `0 ${caller().system.writesInFlight(number)}`);
-  if (file === 'stat') return `0 0 0 0 ${caller().system.devices.get(number)?.writesEnded ?? 0}`;
+  if (file === 'inflight') return caller().later(() => inFlightOf(number));
+  if (file === 'stat') return statOf(number);
   if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
   if (file === 'holders/dm-100/dev') return READS_NUMBER;
   if (file === 'holders/dm-100/dm/uuid') return innerUuid('', 'reads');

@@ -29,6 +29,7 @@ export interface BlockDevice {
   flush(): boolean;
   /** Writes and flushes of the mirror, as in its `stat`. */
   readonly writesEnded?: number;
+  readonly readsEnded?: number;
 }
 
 /** What a labelled mirror needs of a system beyond that. */
@@ -71,6 +72,8 @@ export interface System {
   readonly mirror: (MapperDevice & { readonly line: string }) | null;
   /** Writes and flushes that are on their way to this leg, or are in this mirror. */
   writesInFlight(deviceNumber: string): number;
+  /** Reads that are on their way to this leg. */
+  readsInFlight(deviceNumber: string): number;
   /** A process of the daemon reads a region of the mirror. */
   readMirror(region: number): void;
   /** The legs lie on another mirror of the daemon, so it leaves all copies to the kernel. */
