@@ -28,6 +28,8 @@ import type { Machine } from './site.js';
 
 /** Steps for each node within which a goal must be reached after the faults (I3). */
 const GOAL_STEPS_MAX = 12_000;
+/** A lost request takes 15 s, in which a daemon may poll a lock. Two can follow the last fault. */
+const LOST_REQUEST_STEPS = 12_000;
 /** A daemon looks each 10 s, and tries a device that it could not read again after 10 s. */
 const WITNESS_BACK_MS_MAX = 21_000;
 const WAKE_STEPS = 2500;
@@ -386,10 +388,11 @@ export class LabelWorld implements FaultSite {
   /** Steps until `left` has nothing to say. */
   async #reach(left: () => string | null, withOperator: boolean): Promise<void> {
     const { length } = this.hosts;
+    const stepsMax = GOAL_STEPS_MAX * length + (this.#links === null ? 0 : LOST_REQUEST_STEPS);
     for (let round = 1; left() !== null; round++) {
       // The operator may reboot late, and the repairs begin only then.
       const spent = Math.min(round, this.stepNumber - (this.#firstRebootStep ?? -1));
-      if (spent > GOAL_STEPS_MAX * length) throw new SimulationFailure('I3', left() as string);
+      if (spent > stepsMax) throw new SimulationFailure('I3', left() as string);
       this.random.begin(++this.stepNumber);
       if (withOperator && round % (OPERATOR_STEPS * length) === 0)
         await this.#help(this.random.pick(this.hosts));
