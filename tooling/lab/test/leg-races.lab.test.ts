@@ -9,6 +9,8 @@ import { useLab } from './support.js';
 const lab = useLab();
 const WRITE = writeBlock();
 const LOCK = `sh -c 'exec 9</dev/mapper/control; flock 9; echo locked; exec sleep 600'`;
+const inFlight = (name: string): string =>
+  `xargs </sys/block/dm-$(dmsetup info -c --noheadings -o minor ${name})/inflight`;
 let disks: Disks;
 let rig: Rig;
 
@@ -56,6 +58,35 @@ it('the daemon and dmlogctl wait for the lock, and a table with a failed leg fir
   await rig.becomes('b a in sync');
   expect(lostWrites(disks.b, writers)).toEqual([]);
   expect(legsEqual(disks.a, disks.b)).toBe(true);
+});
+
+it("a drop does not undo a growth whose resume outlasts the daemon's wait for the lock", async () => {
+  const { machine } = rig;
+  const table = await begin('grown');
+  const resized = (line: string, sectors: number): string => line.replace(/^0 \d+/, `0 ${sectors}`);
+  await machine.run(`dmsetup load m --table "${resized(table, 4096)}" && dmsetup resume m`);
+  await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
+  const lock = await machine.start(LOCK);
+  await lock.waitFor('locked');
+  await rig.kill('a');
+  const written = machine.run(put(0, 'held'), { timeoutMs: SLOW.timeout });
+  await expect.poll(firstLegState, SLOW).toBe('copying');
+
+  // The resume waits for this read.
+  await machine.run('dmsetup suspend --noflush b');
+  const read = machine.run(get(300), { timeoutMs: SLOW.timeout });
+  await expect.poll(() => output(rig, inFlight('m')), SLOW).toBe('1 1');
+  const grown = rig.table('b', 'a').replace('LVM-m', 'grown');
+  const resumed = machine.run(`dmsetup load m --table "${grown}" && dmsetup resume --noflush --nolockfs m`, {
+    timeoutMs: SLOW.timeout,
+  });
+  await rig.singled.process.waitFor('keeps its lock', SLOW.timeout);
+  await machine.run('sleep 1; dmsetup resume b');
+  await Promise.all([read, resumed]);
+  lock.kill();
+  await written;
+  await rig.becomes('b m-missing');
+  expect(await output(rig, 'blockdev --getsz /dev/mapper/m')).toBe(String(rig.sectors));
 });
 
 it.each([

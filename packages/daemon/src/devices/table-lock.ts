@@ -19,19 +19,22 @@ const COMMAND_MS_MAX = 300_000;
 /** All mirrors of this process share it, so none waits for another. */
 export const DAEMON_TABLE_LOCK: TableLock = openTableLock();
 
-/** Changes the table of the log `uuid` while dmlogctl changes none. */
+/** Changes the table of the log `uuid` while dmlogctl changes none. `isLate`: the lock was not free in time. */
 export function withDaemonLock<Result>(
   lock: TableLock,
   logger: Logger,
   uuid: string,
-  change: () => Promise<Result>,
+  change: (isLate: boolean) => Promise<Result>,
 ): Promise<Result> {
-  const onLate = (): void =>
+  let isLate = false;
+  const onLate = (): void => {
+    isLate = true;
     logger.warn(
       { uuid },
-      `another process keeps its lock on ${TABLE_LOCK_PATH} (lslocks names it): the table is reloaded all the same`,
+      `another process keeps its lock on ${TABLE_LOCK_PATH} (lslocks names it): the table is reloaded all the same, unless that process is resuming it`,
     );
-  return withTableLock(lock, { waitMs: LOCK_MS_MAX, onLate }, change);
+  };
+  return withTableLock(lock, { waitMs: LOCK_MS_MAX, onLate }, () => change(isLate));
 }
 
 /** Resolves when dmlogctl changes no table, or has been stopped in the middle of that. */

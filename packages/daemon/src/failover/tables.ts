@@ -24,6 +24,18 @@ export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice |
   return device === undefined ? null : readDevice(run, device.name, device.lines);
 }
 
+/**
+ * Whether a process is resuming another table of this log. Until the live table is suspended, dmsetup shows the next
+ * one nowhere, and a reload would undo it.
+ */
+export async function isBeingReplaced(
+  run: Dmsetup,
+  mirror: { readonly uuid: string; readonly hasWaitingTable?: boolean },
+): Promise<boolean> {
+  const device = await deviceOf(run, mirror.uuid);
+  return mirror.hasWaitingTable === true && device?.state !== 'waiting';
+}
+
 /** The name and the legs of the mirror with this log. Runs no query that waits for a RESUME. */
 export async function surveyTable(
   ask: Dmsetup,

@@ -31,7 +31,13 @@ import { LegMachine } from '../failover/leg-machine.js';
 import { failingLegs } from '../failover/leg-probe.js';
 import { byLabels, type LegSearch } from '../failover/leg-search.js';
 import { logAdded, logDropped } from '../failover/messages.js';
-import { readLegHealth, reloadWithLegs, waitsWithMissingLeg, withLogInMemory } from '../failover/tables.js';
+import {
+  isBeingReplaced,
+  readLegHealth,
+  reloadWithLegs,
+  waitsWithMissingLeg,
+  withLogInMemory,
+} from '../failover/tables.js';
 import { AbandonedTable } from './abandoned-table.js';
 import { inTableOrder, planCompleteFirst, withUnreadLast } from './first-leg-order.js';
 import { LegReturns } from './leg-returns.js';
@@ -312,8 +318,11 @@ export class LegChanger {
 
   /** Runs `reload` under the table lock. False: it was not done, or the mirror has another table by then. */
   #withLock(mirror: WatchedMirror, reload: () => Promise<boolean>): Promise<boolean> {
-    const { lock, logger } = this.#parts;
-    return withDaemonLock(lock, logger, mirror.uuid, async () => mirror.isLive && reload());
+    const { run, lock, logger } = this.#parts;
+    return withDaemonLock(lock, logger, mirror.uuid, async (isLate) => {
+      if (isLate && (await isBeingReplaced(run, mirror))) return false;
+      return mirror.isLive && reload();
+    });
   }
 }
 

@@ -4,6 +4,7 @@ import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { withDaemonLock } from '../devices/table-lock.js';
+import { isBeingReplaced } from '../failover/tables.js';
 
 /**
  * A reload waits this long, because several logs may need one after the same event, or several nodes may die
@@ -23,6 +24,8 @@ export interface Reloadable {
   readonly wantsReload: boolean;
   /** Another node has to reload its table first. */
   readonly waitsForTurn?: boolean;
+  /** The kernel has loaded another table with this log, and has not resumed it. */
+  readonly hasWaitingTable?: boolean;
 }
 
 /**
@@ -105,12 +108,16 @@ export class Reloader {
     }
   }
 
-  async #reload({ uuid }: Reloadable): Promise<void> {
+  async #reload(host: Reloadable): Promise<void> {
+    const { uuid } = host;
     try {
       const run = this.#run;
-      const mirrors = await withDaemonLock(this.#lock, this.#logger, uuid, () =>
-        reloadMirrors(run, uuid, (lines, name) => completeLegsFirst(run, name, lines)),
+      const mirrors = await withDaemonLock(this.#lock, this.#logger, uuid, async (isLate) =>
+        isLate && (await isBeingReplaced(run, host))
+          ? null
+          : reloadMirrors(run, uuid, (lines, name) => completeLegsFirst(run, name, lines)),
       );
+      if (mirrors === null) return;
       if (mirrors.length === 0) throw new Error(`no mirror has a log of this uuid`);
       for (const { name, outcome } of mirrors) {
         const about = { uuid, mirror: mirrorNameOf(name) };

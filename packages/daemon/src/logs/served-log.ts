@@ -289,6 +289,10 @@ export class ServedLog implements Served, IoTable {
     return hasDevices && log instanceof CoreLog && log.hasLostState && log.state === 'live';
   }
 
+  get hasWaitingTable(): boolean {
+    return this.#mirrorLegs.hasWaitingTable;
+  }
+
   get recordedLegs(): RecordedLegs | null {
     return this.#mirrorLegs.recorded;
   }
