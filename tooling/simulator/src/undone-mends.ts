@@ -72,3 +72,9 @@ export const EARLY_HAND_OVER = change(
   ' || this.#mirrorLegs.failures.isFlushUnrecorded',
   '',
 );
+
+export const SHOWN_DURING_SWAP = change(
+  'tooling/simulator/src/kernel/kernel.ts',
+  ' && !this.#isSwapping',
+  '',
+);

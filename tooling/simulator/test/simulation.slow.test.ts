@@ -436,6 +436,8 @@ const STORY_SEEDS = [
   11_436_318,
   // A leg loses its cache during an upgrade, at the end of a table. The two others stay complete.
   11_436_147,
+  // The resume of a growth outlasts the daemon's wait for the table lock. The drop of a leg does not undo it.
+  11_435_920,
   // The ring changes while a founder reads the image. No second read overwrites the record that it writes.
   12_567_356,
   // A leg without a readable sector is dropped, and comes back with the regions that it missed.

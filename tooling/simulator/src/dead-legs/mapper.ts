@@ -213,11 +213,12 @@ export class Mapper {
     if (input !== '') this.nextSource = this.devices.get(legsIn(input)[0]?.device ?? '');
     switch (verb) {
       case 'table':
-        return done((args.includes('--inactive') ? tableOf(kernel.inactive) : this.table)?.line ?? '');
+        if (!args.includes('--inactive')) return done(this.table?.line ?? '');
+        return done((kernel.showsInactive && tableOf(kernel.inactive)?.line) || '');
       case 'info':
         return done(
           args.includes('attr')
-            ? `${kernel.live ? 'L' : '-'}${kernel.hasInactive ? 'I' : '-'}${kernel.suspended ? 's' : '-'}w`
+            ? `${kernel.live ? 'L' : '-'}${kernel.showsInactive ? 'I' : '-'}${kernel.suspended ? 's' : '-'}w`
             : args.includes('uuid')
               ? this.uuid
               : '',

@@ -46,6 +46,7 @@ export class Kernel {
   readonly #onStir: () => void;
   #live: Loaded | null = null;
   #inactive: Loaded | null = null;
+  #isSwapping = false;
   #threads: Thread[] = [];
   #operator: Thread | null = null;
   #deferred: Bio[] = [];
@@ -102,6 +103,11 @@ export class Kernel {
 
   get inactive(): Mirror | null {
     return this.#inactive?.mirror ?? null;
+  }
+
+  /** do_resume() takes the inactive table before it suspends the live one. From then on dmsetup does not show it. */
+  get showsInactive(): boolean {
+    return this.hasInactive && !this.#isSwapping;
   }
 
   get hasInactive(): boolean {
@@ -257,9 +263,11 @@ export class Kernel {
   *resume(noflush = true): Body<number> {
     const next = this.#inactive;
     if (next !== null) {
+      this.#isSwapping = true;
       yield* this.suspend(noflush);
       if (this.#readers > 0) yield () => this.#readers === 0;
       const before = this.#live;
+      this.#isSwapping = false;
       this.#inactive = null;
       this.#pastEvents = this.events;
       next.mirror.events = 0;

@@ -589,6 +589,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: ': false',
   },
   {
+    name: 'a drop without the table lock undoes a growth',
+    seed: 11_435_920,
+    on: 'all faults and labels',
+    file: 'packages/daemon/src/local-failover/leg-changer.ts',
+    find: 'isLate && (await',
+    replace: 'false && (await',
+  },
+  {
     ...EARLY_HAND_OVER,
     name: 'an upgrade forgets which leg has lost its cache',
     seed: 11_436_147,
