@@ -438,6 +438,9 @@ const STORY_SEEDS = [
   11_436_147,
   // The resume of a growth outlasts the daemon's wait for the table lock. The drop of a leg does not undo it.
   11_435_920,
+  // A node gives up its state for a donor that dies, and the sources fail. It takes part again after their repair.
+  12_582_725,
+  12_587_694,
   // The ring changes while a founder reads the image. No second read overwrites the record that it writes.
   12_567_356,
   // A leg without a readable sector is dropped, and comes back with the regions that it missed.

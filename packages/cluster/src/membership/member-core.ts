@@ -87,7 +87,7 @@ export class MemberCore {
     this.notes = init.notes ?? new Notes();
     this.listener = init.listener;
     this.hellos = new HelloRound(this.ring, init.bootId, init.geometry);
-    this.previous = new PreviousState(init.former ?? null, (state) => init.listener.bringAlong(state));
+    this.previous = new PreviousState(init, (state) => init.listener.bringAlong(state));
     this.restoreFormer();
     this.outgoing = new Outgoing(init.self, init.nonce, this.counters);
     this.transfers = new Transfers(init.self.nodeId, init.nonce, (kind, payload) => this.emit(kind, payload));

@@ -110,6 +110,8 @@ export interface MemberInit {
    * new member owns it from now on.
    */
   readonly former?: History | null;
+  /** What an earlier member of this node had still to tell the group of a history that it had abandoned. */
+  readonly abandoned?: readonly Entry[];
   /** Absent: this member has no notes. */
   readonly notes?: Notes;
 }

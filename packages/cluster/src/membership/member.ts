@@ -111,6 +111,11 @@ export class Member {
     return this.#core.history;
   }
 
+  /** See `MemberInit.abandoned`. */
+  get abandoned(): readonly Entry[] {
+    return this.#core.previous.entries;
+  }
+
   /**
    * This member waits: for the hello of a member that is silent, or for nodes that may have continued with
    * its state while it was out of touch. See {@link stopWaiting}.

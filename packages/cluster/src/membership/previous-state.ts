@@ -2,6 +2,7 @@ import type { Entry } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { RingId } from '../group/contract.js';
 import type { History } from './history.js';
+import type { MemberInit } from './member-types.js';
 import { sameRing } from './messages.js';
 import { NO_RING } from './ring-view.js';
 
@@ -20,8 +21,12 @@ export class PreviousState {
   /** The entries that describe the abandoned history, and the ring in which this member sent them. */
   #merge: { readonly entries: readonly Entry[]; ring: RingId } | null = null;
 
-  constructor(former: History | null, bringAlong: (state: ReplicatedState) => Entry[]) {
+  constructor(
+    { former = null, abandoned = [] }: Pick<MemberInit, 'former' | 'abandoned'>,
+    bringAlong: (state: ReplicatedState) => Entry[],
+  ) {
     this.former = former;
+    if (former === null && abandoned.length > 0) this.#merge = { entries: abandoned, ring: NO_RING };
     this.#bringAlong = bringAlong;
   }
 

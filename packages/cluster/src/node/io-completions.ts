@@ -29,8 +29,9 @@ export class IoCompletions {
       effects.warning = problem ?? null;
       if (refusal !== undefined) {
         if (member.phase !== 'founding') return;
-        // Only the copies of the log are missing. An earlier daemon may have served this table.
-        if (core.parameters.labelled === true && this.#lifecycle.isReturning)
+        // Only the copies of the log are missing, and this table is or may have been in use.
+        const isUsed = this.#lifecycle.isReturning || this.#lifecycle.mirrorState === 'live';
+        if (core.parameters.labelled === true && isUsed)
           return this.#group.postpone(subject?.doubt?.reason ?? refusal, effects);
         // Every daemon refuses this first leg. Refused like a start, the mirror can still be removed.
         if (subject?.doubt?.copies === false) this.#lifecycle.wasNeverServed();

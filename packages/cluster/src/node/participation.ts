@@ -60,6 +60,8 @@ export class Participation {
   #effects: ClusterEffects | null = null;
   /** The history that this node had when it was last in the group. */
   #former: History | null;
+  /** See `MemberInit.abandoned`. */
+  #abandoned: readonly Entry[] = [];
   #joining = false;
   #retryAtMs = 0;
   /** The member is new: pending messages were submitted by the one before. */
@@ -171,13 +173,15 @@ export class Participation {
       joinRefusal: (nodeId) => controls.joinRefusal(nodeId),
     };
     const [geometry, { notes }] = [this.#geometry, controls];
-    this.#core.begin(new Member({ self, nonce, bootId, geometry, listener, notes, former: this.#former }));
+    const previous = { former: this.#former, abandoned: this.#abandoned };
+    this.#core.begin(new Member({ self, nonce, bootId, geometry, listener, notes, ...previous }));
   }
 
   /** See `Replica.lostGroup`. */
   lost(effects: ClusterEffects, reason: string): void {
     const core = this.#core;
     this.#former = core.member?.history ?? this.#former;
+    this.#abandoned = core.member?.abandoned ?? this.#abandoned;
     core.member = null;
     this.#joining = false;
     core.image?.letGo();
@@ -191,6 +195,7 @@ export class Participation {
   leave(effects: ClusterEffects): void {
     const core = this.#core;
     this.#former = null;
+    this.#abandoned = [];
     core.kept?.copy.drop();
     if (core.member !== null || this.#joining) effects.leave = true;
     core.member = null;
@@ -207,7 +212,9 @@ export class Participation {
     this.#recordRefusal(reason, effects);
     this.#refusedFromStart = false;
     this.#retryAtMs = this.#core.nowMs + RETRY_MS;
+    const abandoned = this.#core.member?.abandoned ?? [];
     this.leave(effects);
+    this.#abandoned = abandoned;
   }
 
   /** No table of this log is left on this node. */

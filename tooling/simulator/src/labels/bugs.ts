@@ -597,6 +597,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'false && (await',
   },
   {
+    name: 'a live table that cannot found the log is refused for good',
+    seed: 12_582_725,
+    on: 'all faults and shared labels',
+    file: 'packages/cluster/src/node/io-completions.ts',
+    find: " || this.#lifecycle.mirrorState === 'live'",
+    replace: '',
+  },
+  {
     ...EARLY_HAND_OVER,
     name: 'an upgrade forgets which leg has lost its cache',
     seed: 11_436_147,
