@@ -9,6 +9,8 @@ export class Harm {
   isWitnessHarmed = false;
   /** A leg is dead, or a forced start was broken off. Only the operator's word may start the mirror. */
   needsWord = false;
+  /** All peers of a node have died while it was cut off. It cannot know which legs they have dropped. */
+  hasLostPeers = false;
   /** Disks that have lost their cache while the power was on. */
   readonly forgetful = new Set<Disk>();
   /** The first leg of the last table. */
@@ -40,7 +42,7 @@ export class Harm {
 
   sawWhole(legs: readonly Disk[]): void {
     this.#sound = legs;
-    this.#mayRebuild = this.#isFirstAlone = this.isWitnessHarmed = this.needsWord = false;
+    this.#mayRebuild = this.#isFirstAlone = this.isWitnessHarmed = this.needsWord = this.hasLostPeers = false;
     this.forgetful.clear();
   }
 

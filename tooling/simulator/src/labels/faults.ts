@@ -239,6 +239,8 @@ export class LabelFaults {
     this.#count(`node ${host.nodeId} ${how}`);
     host.crash();
     this.#site.boot(host);
+    const open = this.#site.hosts.filter(({ mapper }) => mapper.isOpen);
+    this.#site.harm.hasLostPeers ||= open.length > 0 && open.every(({ isCutOff }) => isCutOff);
   }
 
   async #restart(hosts: readonly LabelHost[], losesState: boolean): Promise<void> {

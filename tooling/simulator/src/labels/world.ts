@@ -369,6 +369,9 @@ export class LabelWorld implements FaultSite {
       await this.#reach(() => this.#badSectors.left, false);
     }
     this.#badSectors.repair();
+    // Rule: a lone leg needs a witness.
+    if (harm.hasLostPeers && this.parameters.witness === 'none' && this.legs.some((leg) => !leg.worksForAll))
+      for (const disk of harm.sound) harm.hit(disk);
     if (harm.sound.length > 0 && !harm.isWitnessHarmed) await this.#reach(waiting, false);
     this.story?.('the operator repairs');
     for (const disk of this.disks) this.#faults.repair(disk);
