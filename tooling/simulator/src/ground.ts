@@ -41,6 +41,11 @@ export interface Ground {
   readonly askFence?: (nodeId: number, answer: (error: Error | null) => void) => void;
   /** All nodes of the cluster. Absent: a failed log device is left to the operator. */
   readonly nodeIds?: readonly number[];
+  /**
+   * For seeds that keep their course without {@link nodeIds}: both nodes of a split `two_node` cluster, or else none.
+   * Only the nodelist keeps the halves from writing the labels together.
+   */
+  readonly splitNodeIds?: () => readonly number[];
   /** A new group member may be told of while others join. */
   readonly onJoin: () => void;
   /** Null where nobody listens. */

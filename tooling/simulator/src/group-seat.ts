@@ -20,7 +20,7 @@ interface JoiningProcess extends SystemUser {
 /** How a process reaches the simulated groups, the fence device and its tables. */
 export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAccess {
   const dmsetup: Dmsetup = (args, input = '') => daemon.dmsetup(args, input);
-  const { nodeIds } = ground;
+  const { nodeIds, splitNodeIds } = ground;
   return {
     joinGroup: (name, handlers) =>
       joinGroup(daemon, ground, { name, handlers, later: (make) => daemon.later(make) }),
@@ -31,6 +31,7 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
     check: async () => {},
     bootId: ground.bootId,
     dmsetup,
+    ...(splitNodeIds === undefined ? {} : { listNodes: async () => splitNodeIds() }),
     ...(nodeIds === undefined ? {} : { listNodes: () => daemon.later(() => nodeIds) }),
     ...(daemon.system === null
       ? {}

@@ -4,6 +4,7 @@ import { DmsetupError, MIRROR_NAME } from '../dead-legs/dmsetup.js';
 import { Host } from '../dead-legs/host.js';
 import { READS_NAME } from '../dead-legs/read-device.js';
 import { ROUTES_NAME } from '../dead-legs/routes-device.js';
+import type { Ground } from '../ground.js';
 import { type LabelledSystem, MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER } from '../system/system.js';
 import { settleInNameOf } from '../virtual-time.js';
 import { DiskIo } from './disk-io.js';
@@ -73,6 +74,12 @@ export class LabelHost extends Host {
     if (command === null) return super.step();
     const own = (): boolean => command.runJob() || command.runTimer();
     return this.random.chance(0.4) ? own() || super.step() : super.step() || own();
+  }
+
+  protected override ground(): Ground {
+    const { hosts, parameters } = this.#site;
+    const isSplit = (): boolean => hosts.length === 2 && hosts.some(({ isCutOff }) => isCutOff);
+    return { ...super.ground(), splitNodeIds: () => (isSplit() ? parameters.nodeIds : []) };
   }
 
   protected override delaysTransfers(): boolean {
