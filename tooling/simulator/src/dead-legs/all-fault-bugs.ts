@@ -13,10 +13,13 @@ import {
   WITHOUT_ABSENT_NODES,
 } from '../mutate.js';
 import {
+  EARLY_HAND_OVER,
   READS_WITHOUT_STATE,
+  SHOWN_DURING_SWAP,
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
   UNNOTICED_REMOVAL,
+  UNREPAIRED_FIRST_LEG,
 } from '../undone-mends.js';
 
 const LOCAL = 'all faults and dead legs';
@@ -54,6 +57,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: '&& this.#awaitsReload',
     replace: '&& false',
     given: [
+      SHOWN_DURING_SWAP,
       READS_WITHOUT_STATE,
       UNNOTICED_REMOVAL,
       ...FAILING_STAND_IN,
@@ -154,7 +158,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     name: 'all faults: a core log without its state offers a region with a held write',
     seed: 13_170_088,
     on: 'dead log and dead legs',
-    given: READS_WITHOUT_STATE,
+    given: [SHOWN_DURING_SWAP, EARLY_HAND_OVER, UNREPAIRED_FIRST_LEG, READS_WITHOUT_STATE],
   },
   {
     ...UNKEPT_REPAIRS,

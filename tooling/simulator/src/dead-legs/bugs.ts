@@ -26,7 +26,7 @@ import {
   UNWOKEN_KERNELS,
   WITHOUT_WAIT,
 } from '../mutate.js';
-import { EARLY_NOT_IN_SYNC } from '../undone-mends.js';
+import { EARLY_NOT_IN_SYNC, SHOWN_DURING_SWAP } from '../undone-mends.js';
 
 /** Planted bugs of legs that die. */
 export const LEG_BUGS: readonly Mutation[] = [
@@ -107,7 +107,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: '!(await mirror.recordFirstAlone())',
     replace: 'false',
-    given: [...FAILING_STAND_IN, ...UNCHECKED_ENDS],
+    given: [SHOWN_DURING_SWAP, ...FAILING_STAND_IN, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: read a second source directly after it was recorded as stale',
@@ -262,6 +262,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: 'legs: an upgrade forgets a refused table',
     seed: 3_977_717,
     given: [
+      SHOWN_DURING_SWAP,
       EARLY_TESTS,
       LOADED_TABLES_KNOWN,
       REPEATED_WAKES,

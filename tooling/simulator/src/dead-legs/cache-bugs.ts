@@ -15,7 +15,7 @@ import {
   UNCOUNTED_CORE_WRITES,
   UNRECORDED_SURVIVORS,
 } from '../mutate.js';
-import { EARLY_NOT_IN_SYNC, UNNOTICED_REMOVAL } from '../undone-mends.js';
+import { EARLY_NOT_IN_SYNC, SHOWN_DURING_SWAP, UNNOTICED_REMOVAL } from '../undone-mends.js';
 
 const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
   on: 'dead legs',
@@ -65,7 +65,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: forget the report of a daemon that has left',
     seed: 3_402_717,
-    given: [EARLY_NOT_IN_SYNC, NEVER_TENTATIVE],
+    given: [SHOWN_DURING_SWAP, EARLY_NOT_IN_SYNC, NEVER_TENTATIVE],
   },
   {
     ...change(
@@ -77,7 +77,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     name: 'caches: resume with a failed leg whose drop is put off',
     seed: 3_402_717,
-    given: [EARLY_NOT_IN_SYNC, NEVER_TENTATIVE],
+    given: [SHOWN_DURING_SWAP, EARLY_NOT_IN_SYNC, NEVER_TENTATIVE],
   },
   {
     ...change('daemon/src/local-failover/table-events.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),

@@ -9,6 +9,7 @@ import {
   UNREAD_LETTERS,
   WITHOUT_WAIT,
 } from '../mutate.js';
+import { SHOWN_DURING_SWAP } from '../undone-mends.js';
 import type { LegParameters } from './parameters.js';
 
 const READ_PATH = 'packages/daemon/src/read-path/read-path.ts';
@@ -70,7 +71,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: "read path: overlook a dead daemon's command",
     seed: 1_002_373,
-    given: [...FAILING_STAND_IN, WITHOUT_WAIT, ...UNCHECKED_ENDS],
+    given: [SHOWN_DURING_SWAP, ...FAILING_STAND_IN, WITHOUT_WAIT, ...UNCHECKED_ENDS],
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.meetsResyncs && world.commandMsMax >= 200,
