@@ -441,6 +441,8 @@ const STORY_SEEDS = [
   // A node gives up its state for a donor that dies, and the sources fail. It takes part again after their repair.
   12_582_725,
   12_587_694,
+  // A node without its state founds the log while a `two_node` cluster is split. Only one half writes the labels.
+  12_525_377,
   // The ring changes while a founder reads the image. No second read overwrites the record that it writes.
   12_567_356,
   // A leg without a readable sector is dropped, and comes back with the regions that it missed.
