@@ -12,7 +12,7 @@ import {
   meetsGrowth,
 } from '../dead-legs/parameters.js';
 import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from '../dead-legs/target-faults.js';
-import { familyOf, isInBand, listsNodes, meetsAllFaults } from '../families.js';
+import { familyOf, isInBand, isInRange, isLaterSeries, listsNodes, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 import { failsSourcesLate, LATE_FAILURE_PARAMETERS } from './late-failures.js';
@@ -96,24 +96,24 @@ const REGION_BYTES = REGION_SECTORS * 512;
 const DATA_OFFSET_SECTORS = 4096;
 
 /** These seeds change tables often, and aim their faults at that. */
-const meetsReloads = (seed: number): boolean => seed > 7_700_000 && seed <= 7_800_000;
+const meetsReloads = (seed: number): boolean => isInRange(seed, 7_700_000, 7_800_000);
 
 /** In these seeds daemons lose their state often, and at any moment. */
 const losesStates = (seed: number): boolean =>
-  (seed > 7_600_300 && seed <= 7_650_000) || (seed > 8_600_000 && seed <= 8_650_000);
+  isInRange(seed, 7_600_300, 7_650_000) || isInRange(seed, 8_600_000, 8_650_000);
 
 /** These seeds have three legs, and lose the state while a leg is being dropped. */
-const meetsDrops = (seed: number): boolean => seed > 7_650_000 && seed <= 7_660_000;
+const meetsDrops = (seed: number): boolean => isInRange(seed, 7_650_000, 7_660_000);
 
 /** These seeds have three legs and slow rebuilds, and aim their faults at those. */
-const meetsRebuilds = (seed: number): boolean => seed > 8_650_000 && seed <= 8_660_000;
+const meetsRebuilds = (seed: number): boolean => isInRange(seed, 8_650_000, 8_660_000);
 
 /** In these seeds nodes are cut off, and go on until they are fenced. */
-const meetsPartitions = (seed: number): boolean => seed > 8_660_100 && seed <= 8_680_000;
+const meetsPartitions = (seed: number): boolean => isInRange(seed, 8_660_100, 8_680_000);
 
 /** In these seeds sectors go bad, and legs lose their cache and fail one flush. */
 const meetsMediaFaults = (seed: number): boolean =>
-  (seed > 7_690_000 && seed <= 7_700_000) || (seed > 8_690_000 && seed <= 8_700_000);
+  isInRange(seed, 7_690_000, 7_700_000) || isInRange(seed, 8_690_000, 8_700_000);
 
 /** These seeds have three legs and a witness that fails often, so that the log fails during drops. */
 const failsWitnesses = (seed: number): boolean => isInBand(seed, 550_000, 570_000);
@@ -165,7 +165,8 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     witness: random.pick(clustered ? ['device', 'none'] : ['device', 'device', 'file', 'file', 'none']),
     oldDataChance: random.pick([0, 0, 0.5, 1]),
     haveCaches: random.chance(0.5),
-    integratedFlush: random.chance(0.5) || losesAllStates(seed),
+    // Only an edited declaration switches it off.
+    integratedFlush: random.chance(0.5) || losesAllStates(seed) || isLaterSeries(seed),
     lazyClear: {
       milliseconds: random.pick([waitsForHeat ? 10 : 0, 10, 100, 3000]),
       regionsMax: random.pick([2, 1000]),
