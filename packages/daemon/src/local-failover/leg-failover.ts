@@ -116,17 +116,6 @@ export class LegFailover {
     }
   }
 
-  /** Has the kernel ask the live table's log for its status, also during a RESUME. False: that has failed. */
-  async askStatus(uuid: string): Promise<boolean> {
-    const { act } = this.duringResume;
-    try {
-      const device = await deviceOf(act, uuid);
-      return device !== null && (await act(['status', '--noflush', device.name])).trim() !== '';
-    } catch {
-      return false;
-    }
-  }
-
   /** The kernel has destroyed the log. */
   gone(mirror: WatchedMirror): void {
     const watch = this.#watches.get(mirror.uuid);

@@ -1,7 +1,13 @@
+import { withTimeout } from '@dmlog/base';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { LabelledLegs } from '../devices/opened-store.js';
+import { deviceOf } from '../failover/tables.js';
 import type { LateReply } from '../requests/served.js';
+
+/** The kernel repeats a request after 15 s. */
+export const WAIT_MS_MAX = 10_000;
 
 interface ReconnectGateInit {
   readonly log: Pick<DirtyLog, 'state'>;
@@ -22,6 +28,7 @@ export class ReconnectGate {
   readonly #init: ReconnectGateInit;
   /** As of the last RESUME that the gate took. `unasked`: there was none. */
   #table: 'unasked' | 'unknown' | 'live' | 'idle' = 'unasked';
+  #statusRequests = 0;
 
   constructor(init: ReconnectGateInit) {
     this.#init = init;
@@ -32,10 +39,18 @@ export class ReconnectGate {
     return this.#table === 'unasked' && this.#init.log.state === 'constructed';
   }
 
+  /** Bare tables look alike, but only the live one is asked for the device's status. In doubt it is this one. */
+  async getsStatus(uuid: string, run: Dmsetup | undefined): Promise<boolean> {
+    const before = this.#statusRequests;
+    const isAnswered = run !== undefined && (await withTimeout(askStatus(run, uuid), WAIT_MS_MAX));
+    return isAnswered !== true || this.#statusRequests > before;
+  }
+
   /** True: the request is answered by `effects`, and the log must not see it. */
   takes(view: FrameView, port: number, effects: Effects): boolean {
     const { log, reply, whenServed } = this.#init;
     const { type, seq } = view;
+    if (type === RequestType.STATUS_INFO) this.#statusRequests++;
     if (log.state !== 'constructed') return false;
     if (type === RequestType.GET_SYNC_COUNT && this.awaitsReconnect) {
       effects.reply = ReplyKind.UNKNOWN;
@@ -79,6 +94,16 @@ export class ReconnectGate {
     if (this.#init.log.state !== 'constructed') return 0;
     this.#table = isLive ? 'live' : 'idle';
     return isLive ? Errno.EAGAIN : 0;
+  }
+}
+
+/** Has the kernel ask the live table's log for its status, also during a RESUME. False: that has failed. */
+async function askStatus(run: Dmsetup, uuid: string): Promise<boolean> {
+  try {
+    const device = await deviceOf(run, uuid);
+    return device !== null && (await run(['status', '--noflush', device.name])).trim() !== '';
+  } catch {
+    return false;
   }
 }
 

@@ -1,4 +1,4 @@
-import { POLL_MS, waitUntil, withTimeout } from '@dmlog/base';
+import { POLL_MS, waitUntil } from '@dmlog/base';
 import type { DiskLog, Effects } from '@dmlog/log';
 import { distrustReason, type ImageSubject } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
@@ -6,14 +6,11 @@ import type { EndCheck } from '../leg-health/end-check.js';
 import type { LegFailover } from '../local-failover/leg-failover.js';
 import type { Served } from '../requests/served.js';
 import { checkHeldTable, type HeldTableCheckInit } from './held-table-check.js';
-import { hasLivePermit, ReconnectGate } from './reconnect-gate.js';
+import { hasLivePermit, ReconnectGate, WAIT_MS_MAX } from './reconnect-gate.js';
 import { checkForUnloggedWrites, type TableWithoutState } from './unlogged-writes.js';
 
-/** The kernel repeats a request after 15 s. */
-const WAIT_MS_MAX = 10_000;
-
 interface ReconnectedTableInit extends TableWithoutState, HeldTableCheckInit {
-  readonly failover: Pick<LegFailover, 'askStatus'> | null;
+  readonly failover: Pick<LegFailover, 'duringResume'> | null;
   readonly otherTables: () => readonly Served[];
 }
 
@@ -23,10 +20,9 @@ export class ReconnectedTable {
   readonly #gate: ReconnectGate;
   readonly #unlogged: EndCheck<boolean>;
   readonly #held: EndCheck<void>;
-  #statusRequests = 0;
 
   constructor(init: ReconnectedTableInit) {
-    const { disk, labelled, otherTables } = init;
+    const { uuid, disk, labelled, failover, otherTables } = init;
     const isAlone = (): boolean => otherTables().every(({ log }) => log.state !== 'resuming');
     this.#init = init;
     this.#unlogged = checkForUnloggedWrites(init);
@@ -36,16 +32,10 @@ export class ReconnectedTable {
       log: disk,
       prepare: async () => void (await waitUntil(isAlone, WAIT_MS_MAX, POLL_MS.step)),
       isLive: () =>
-        labelled === undefined ? this.#isLiveBare() : hasLivePermit(disk.parameters.permit, labelled),
+        labelled === undefined
+          ? this.#gate.getsStatus(uuid, failover?.duringResume.act)
+          : hasLivePermit(disk.parameters.permit, labelled),
     });
-  }
-
-  /** Bare tables look alike, but only the live one is asked for the device's status. In doubt it is this one. */
-  async #isLiveBare(): Promise<boolean> {
-    const { uuid, failover } = this.#init;
-    const before = this.#statusRequests;
-    const isAnswered = failover !== null && (await withTimeout(failover.askStatus(uuid), WAIT_MS_MAX));
-    return isAnswered !== true || this.#statusRequests > before;
   }
 
   get awaitsReconnect(): boolean {
@@ -56,7 +46,6 @@ export class ReconnectedTable {
   takes(view: FrameView, port: number, effects: Effects): boolean {
     const { disk, reply, whenServed } = this.#init;
     const { type, seq } = view;
-    if (type === RequestType.STATUS_INFO) this.#statusRequests++;
     if (
       type === RequestType.POSTSUSPEND &&
       (this.#unlogged.defers(seq, port) || this.#held.defers(seq, port))

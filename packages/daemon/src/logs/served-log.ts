@@ -78,6 +78,7 @@ interface ServedLogInit {
 export class ServedLog implements Served, IoTable {
   readonly name: LogName;
   readonly log: DirtyLog;
+  hasReconnected = false;
   readonly counters = newServedCounters();
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
@@ -250,6 +251,10 @@ export class ServedLog implements Served, IoTable {
 
   get flushing(): boolean {
     return this.#io.isFlushing || this.#mirrorLegs.failures.isFlushUnrecorded;
+  }
+
+  reconnects(): void {
+    this.hasReconnected = true;
   }
 
   get awaitsReconnect(): boolean {

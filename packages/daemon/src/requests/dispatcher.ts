@@ -12,7 +12,7 @@ import {
 } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { KERNEL_PORT } from './frame-fields.js';
-import { ImageVerdict, settleImage } from './image-owner.js';
+import { ImageVerdict, mayBeOnlyLoaded, settleImage } from './image-owner.js';
 import { ReadRuns } from './read-runs.js';
 import type { Served } from './served.js';
 
@@ -140,8 +140,10 @@ export class Dispatcher {
     const restored = type === RequestType.RESUME ? this.#restoringTables(served.name.uuid) : null;
     if (restored !== null) return this.#askAgainAfter(restored, view.seq, port);
     if (served.reads !== undefined && this.#defers(served, view, port)) return REPLY_LATER;
-    if (type === RequestType.RESUME && served.device !== null) {
-      const verdict = settleImage(this.logs, served, this.#used.has(served));
+    if (type === RequestType.RESUME) {
+      const isUsed = this.#used.has(served);
+      if (mayBeOnlyLoaded(this.logs, served, isUsed)) return view.replyAck(0);
+      const verdict = served.device === null ? ImageVerdict.OURS : settleImage(this.logs, served, isUsed);
       if (verdict !== ImageVerdict.OURS)
         return verdict === ImageVerdict.OTHER_TABLE ? view.replyAck(0) : NO_REPLY;
     }

@@ -43,3 +43,12 @@ export function settleImage(logs: LogRegistry<Served>, resumed: Served, isUsed: 
   }
   return ImageVerdict.OURS;
 }
+
+/**
+ * As {@link settleImage}, for two tables of a local mirror that share no log device. True: this RESUME may be of a table
+ * that is only loaded. Its log would take the failover of the legs from the live one.
+ */
+export function mayBeOnlyLoaded(logs: LogRegistry<Served>, resumed: Served, isUsed: boolean): boolean {
+  if (isUsed || resumed.hasReconnected !== true || resumed.log.state !== 'constructed') return false;
+  return logs.withUuid(resumed.name.uuid).some(({ log }) => log.state === 'live');
+}

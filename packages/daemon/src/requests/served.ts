@@ -69,7 +69,7 @@ export interface ServedCopier {
 /** Where the reads of a live mirror may go. */
 export type ReadVerdict =
   /** Each of these has all acknowledged data for as long as the table is live. In the table's order. */
-  | { readonly kind: 'legs'; readonly legs: readonly LegPlace[] }
+  | { readonly kind: 'legs'; readonly legs: readonly LegPlace[]; readonly mayOmitFirst?: true }
   /** Only the mirror itself knows which leg to read. */
   | { readonly kind: 'unsure'; readonly why: string }
   /** No leg may be read: a cluster is changing the legs, or the first leg is stale. */
@@ -188,6 +188,8 @@ export interface Served {
   restoreImage?(holder?: MapperDevice): Promise<void>;
   /** The kernel has repeated its CTR, and sends RESUME next. The table may or may not be in use. */
   reconnects?(): void;
+  /** That has happened to this local log, in this process. */
+  readonly hasReconnected?: boolean;
   /** See `ReconnectGate.awaitsReconnect`. */
   readonly awaitsReconnect?: boolean;
   /** The legs as the log device records them. Absent or null: there is no record. */

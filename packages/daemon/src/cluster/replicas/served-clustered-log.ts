@@ -89,7 +89,8 @@ export class ServedClusteredLog implements Served, HostedLog {
             log,
             prepare: async () => this.#markable?.read(),
             // The log has the parameters of the table that came first.
-            isLive: async () => labelled === undefined || hasLivePermit(init.parameters.permit, labelled),
+            isLive: async () =>
+              labelled === undefined ? this.#isLiveBare() : hasLivePermit(init.parameters.permit, labelled),
             reply,
             whenServed: (run) => host.io.whenServing(() => this.#closed || run()),
           });
@@ -107,6 +108,13 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   get logCopies(): Served['logCopies'] {
     return this.store?.devices?.statuses;
+  }
+
+  /** The first table that reconnects is taken for the live one. Another has to prove it, or it would take the log away. */
+  #isLiveBare(): boolean | Promise<boolean> {
+    const { tables, uuid, coordinator } = this.host;
+    if (this.#gate === null || tables.every(({ log }) => log.state === 'constructed')) return true;
+    return this.#gate.getsStatus(uuid, coordinator?.devices.actAlone);
   }
 
   get device(): string | null {
