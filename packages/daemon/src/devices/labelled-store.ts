@@ -115,7 +115,7 @@ class LabelledMirror implements LabelledLegs {
       mayBeOutdated: (present) =>
         !this.#isShared && this.#tableLegs.some((id) => id === null || !present.includes(id)),
       onFailed: (leg, error) => void this.#failed(leg, error),
-      onUnprepared: (legs) => this.onUnprepared(legs),
+      onUnprepared: (legs, regions) => this.onUnprepared(legs, regions),
     });
   }
 

@@ -147,7 +147,7 @@ export interface LabelledLegs {
   /** The identities of such legs, also of those that only the next table will have. */
   readonly failedLegs: readonly string[];
   /** See `CopiesAccess.onUnprepared`. A cluster sets it, because a reload may keep a failed leg there. */
-  onUnprepared?: (identities: readonly string[]) => void;
+  onUnprepared?: (identities: readonly string[], regions: readonly number[]) => void;
   /** See `LogCopies.retryFailed`. */
   retryFailed?(): void;
   /** Called when the image has to be written again: a write has failed, or the labels have to change. The table in use sets it. */

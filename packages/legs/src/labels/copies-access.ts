@@ -22,5 +22,5 @@ export interface CopiesAccess extends WitnessAccess {
   /** The record wants this leg, and its copy is out. */
   onFailed?(leg: string, error: unknown): void;
   /** Such legs were not prepared for a first write. Called each time, before any copy calls the region written. */
-  onUnprepared?(legs: readonly string[]): void;
+  onUnprepared?(legs: readonly string[], regions: readonly number[]): void;
 }

@@ -396,7 +396,7 @@ export class LogCopies {
           work,
         ),
       );
-    if (fresh.length > 0 && session.failed.size > 0) this.#access.onUnprepared?.(this.failedLegs);
+    if (fresh.length > 0 && session.failed.size > 0) this.#access.onUnprepared?.(this.failedLegs, fresh);
     await writeCopies(session, pieces);
   }
 

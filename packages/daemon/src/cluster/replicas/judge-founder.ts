@@ -36,6 +36,8 @@ interface Founder extends NamedHost {
   readonly fence: FenceGate | null;
   /** Why the last read of a labelled log could not be trusted. Null: it could. */
   doubt: string | null;
+  /** The verdict for which this node has begun to remove its mirror. */
+  stoppedStart: ImageSubject | null;
 }
 
 type Judge = NonNullable<ImageRead['judge']>;
@@ -93,6 +95,8 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
     }
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
     if (!isFounding) return found;
+    // A ring change voids a refusal, and the legs of a device that is being removed cannot be probed again.
+    if (found === null && replica.mirror === 'resuming' && founder.stoppedStart) return founder.stoppedStart;
     const judged = await (standby === null
       ? refuseUnproven(refuseShorter(found, image, replica.parameters), coordinator)
       : standby.judge(isRead ? image : null, found));
@@ -108,6 +112,7 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
     ) {
       const { ask, actAlone: act } = coordinator.devices;
       const { reason: why, rightFirst } = doubt;
+      founder.stoppedStart = subject;
       await stopStart({ ask, act }, logger, { uuid, why, rightFirst, isLabelled });
     }
     const isAlone = replica.member?.ringNodes.length === 1;

@@ -1,7 +1,8 @@
 import { randomInt } from 'node:crypto';
 import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@dmlog/cluster';
-import { type NodeState, Presence } from '@dmlog/cluster/internal';
+import { doubtRegions, type NodeState, Presence } from '@dmlog/cluster/internal';
 import { type Effects, type ImageRecord, type LogParameters, ReplyKind } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import type { LabelledLegs, LogDevices } from '../../devices/opened-store.js';
@@ -55,6 +56,7 @@ export class ReplicaHost {
   readonly times = new JoinTimes();
   /** See {@link judgeFounder}. Null while this node takes part. */
   doubt: string | null = null;
+  stoppedStart: ImageSubject | null = null;
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
   readonly #otherWriter: OtherWriterCheck | null;
@@ -221,9 +223,11 @@ export class ReplicaHost {
       this.coordinator?.failLeg(deviceNumber);
       this.losesWrites();
     };
-    labelled.onUnprepared = (identities) => {
+    labelled.onUnprepared = (identities, regions) => {
       this.coordinator?.failLegs(identities);
-      // These legs may hold old data in the region, so it must not become clean.
+      // These legs may hold old data in the region, so it must not become clean. Only a live node can keep it marked.
+      const runs = regions.map((region) => [region, region] as const);
+      if (this.replica.mirror !== 'live') doubtRegions(this.replica, runs);
       this.losesWrites();
     };
     labelled.onWriteDue = () => {
