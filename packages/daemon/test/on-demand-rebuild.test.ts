@@ -1,15 +1,21 @@
 import type { LegHealth } from '@dmlog/device-mapper';
 import { ResyncMode } from '@dmlog/legs/internal';
 import { expect, it, vi } from 'vitest';
-import { OnDemandRebuild } from '../src/resync/on-demand-rebuild.js';
+import { type OnDemandInit, OnDemandRebuild } from '../src/resync/on-demand-rebuild.js';
 
 const REGION = 7;
 
 /** `legs`: `s` is a source, `t` a stale leg, and `f` a stale leg that has failed a copy. */
-async function outcomeOf(legs: string, letters: string, hasSource: boolean): Promise<string> {
+async function outcomeOf(
+  legs: string,
+  letters: string,
+  hasSource: boolean,
+  more: Partial<OnDemandInit> = {},
+): Promise<string> {
   const placesOf = (kind: string): number[] => [...legs].flatMap((leg, at) => (leg === kind ? at : []));
   const recordFirstAlone = vi.fn(async () => legs[0] === 's');
   const rebuild = new OnDemandRebuild({
+    ...more,
     recordFirstAlone,
     readLetters: async () =>
       [...letters].map((health, at) => ({ deviceNumber: `8:${at}`, health: health as LegHealth })),
@@ -40,4 +46,12 @@ it.each([
   ['ts', 'RA', 'all in sync'],
 ])('no source can be read among the legs %s with the letters %s: %s', async (legs, letters, outcome) => {
   expect(await outcomeOf(legs, letters, false)).toBe(outcome);
+});
+
+it('keeps both sources in any order while reads are direct', async () => {
+  expect(await outcomeOf('ssf', 'AAA', true, { isBypassed: () => true })).toBe('in sync');
+});
+
+it('gives no answer while earlier I/O could still fail the last source', async () => {
+  expect(await outcomeOf('sfs', 'RAA', true, { endsEarlierIo: async () => false })).toBe('another copy');
 });

@@ -15,6 +15,7 @@ const PLAN: CopyPlan = {
   stale: [TARGET],
   copiesBeforeReads: true,
   isFailing: false,
+  hasFailedTarget: false,
 };
 
 /** Two live nodes. A copy has failed in one region, and no table was reloaded since. All others are in sync. */

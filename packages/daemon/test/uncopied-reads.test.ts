@@ -9,7 +9,14 @@ const QUERY = { seq: 1, port: 0, region: 3, isWrite: false };
 function planOf(order: string): CopyPlan {
   const legs = [...order].map((id) => ({ id }) as Leg);
   const named = (wanted: string): Leg[] => legs.filter(({ id }) => id === wanted);
-  return { legs, sources: named('s'), stale: named('t'), copiesBeforeReads: true, isFailing: true };
+  return {
+    legs,
+    sources: named('s'),
+    stale: named('t'),
+    copiesBeforeReads: true,
+    isFailing: true,
+    hasFailedTarget: true,
+  };
 }
 
 const seenAs = (letters: string): SeenLeg[] =>
@@ -76,4 +83,16 @@ it('tests a leg once while the kernel repeats its query, and answers the last qu
   }
   await vi.waitFor(() => expect(repeat.mock.calls).toEqual([[{ ...QUERY, seq: 2 }]]));
   expect(canRead).toHaveBeenCalledOnce();
+});
+
+it.each([
+  ['AAA', true],
+  ['RAR', false],
+])('without a source, a query that may be for a write finds the letters %s', async (letters, isInSync) => {
+  const repeat = vi.fn();
+  const readLetters = async (): Promise<SeenLeg[]> => seenAs(letters);
+  const reads = new UncopiedReads({ readLetters, endsEarlierIo, canRead: async () => false, repeat });
+  reads.check(QUERY, planOf('sts'), true);
+  await vi.waitFor(() => expect(repeat).toHaveBeenCalled());
+  expect(reads.takeAnswer(QUERY.region)).toBe(isInSync);
 });

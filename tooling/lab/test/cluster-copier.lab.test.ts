@@ -93,6 +93,28 @@ describe('a rebuild in a cluster', () => {
     await expect.poll(lost, SLOW).toEqual([]);
   });
 
+  it('drops a target that fails under writes to regions that it lacks', async () => {
+    await nodes[0].ctl('leg remove m /dev/mapper/c');
+    await whole('a', 'b');
+    disks.c.randomize(4);
+    await limit(1);
+    await nodes[0].ctl('leg add m /dev/mapper/c --force --no-wait');
+    await onAll((rig) => rig.becomes(/^a b c$/));
+    await onAll(({ machine, sectors }, i) =>
+      machine.run(
+        `dmsetup load c --table "0 ${sectors} flakey ${machine.device('c')} 0 0 3600 1 error_writes" && dmsetup resume c
+        dd if=/dev/zero of=/dev/mapper/m bs=1M count=1 seek=${14 + i} oflag=direct`,
+      ),
+    );
+    await expect.poll(legs, SLOW).toEqual(['a complete', 'b complete', 'c missing']);
+    for (const leg of [disks.a, disks.b])
+      expect(leg.read(14 * MIB, 2 * MIB).equals(Buffer.alloc(2 * MIB))).toBe(true);
+    await limit(0);
+    await onAll((rig) => rig.heal('c'));
+    await whole('a', 'b', 'c');
+    expect(legsEqual(disks.a, disks.c)).toBe(true);
+  });
+
   it('goes on from the second leg if the first dies, while both nodes write and read', async () => {
     await nodes[0].ctl('leg remove m /dev/mapper/c');
     await whole('a', 'b');

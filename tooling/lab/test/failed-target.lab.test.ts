@@ -1,3 +1,4 @@
+import type { DaemonStatus } from '@dmlog/control';
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
 import { disk } from '../src/index.js';
@@ -16,11 +17,14 @@ const UNCOPIED = 10 << 20;
 const writeAt = (position: number): string =>
   `yes | dd of=/dev/mapper/m bs=4k count=1 iflag=fullblock oflag=direct seek=${position / BLOCK.length}`;
 
+const readOf = (device: string): string =>
+  `dd if=/dev/mapper/${device} bs=4k count=1 iflag=direct skip=${UNCOPIED / BLOCK.length}`;
+
 const KINDS = ['bare', 'labelled'] as const;
 type Kind = (typeof KINDS)[number];
 
 /** Legs a and b are complete, and c is being rebuilt. `prepare` runs before c is added. */
-async function beginRebuild(kind: Kind, prepare = 'true') {
+async function beginRebuild(kind: Kind, prepare = 'true', bareFlags = '') {
   const disks = { a: disk('16M'), b: disk('16M'), c: disk('16M') };
   const rig = await LabelledRig.boot(lab(), { ...disks, log: disk('1M') });
   await rig.wrap('a', 'b', 'c');
@@ -28,7 +32,9 @@ async function beginRebuild(kind: Kind, prepare = 'true') {
   await rig.machine.run('for leg in a b c; do dmsetup rename $leg --setuuid LEG-$leg; done');
   const legs = '/dev/mapper/a /dev/mapper/b';
   await rig.ctl(
-    kind === 'bare' ? `mirror create m --leg ${legs} --log ${rig.machine.device('log')}` : `create m ${legs}`,
+    kind === 'bare'
+      ? `mirror create m --leg ${legs} --log ${rig.machine.device('log')} ${bareFlags}`
+      : `create m ${legs}`,
   );
   await rig.becomes('complete', 'complete');
   await rig.daemon.set({ resyncRateMax: RATE });
@@ -64,6 +70,31 @@ describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
     await machine.powerCut();
   });
 
+  it('with direct reads both sources take a write, and no read beside it reaches the target', async () => {
+    const { rig, machine, legsWithBlockAt } = await beginRebuild(kind, writeAt(UNCOPIED), '--direct-reads');
+    const next = UNCOPIED + BLOCK.length;
+    const reads = async () => ((await rig.daemon.status()) as DaemonStatus).logs.at(-1)?.reads?.path;
+    await expect.poll(reads, SLOW).toBe('direct');
+    await withoutReloads(machine, async () => {
+      // Only the daemon's copy meets the failure, so the kernel still trusts the target.
+      await rig.killPart('c', 'data');
+      await machine.run(readOf('m-dmlog-writes'));
+      await rig.heal('c');
+      await machine.run('dmsetup suspend c');
+      await machine.start(`sh -c '${writeAt(next)}'`);
+      await expect.poll(() => legsWithBlockAt(next), SLOW).toEqual(['a', 'b']);
+      expect((await machine.run('dmsetup status --noflush m-dmlog-writes')).stdout).toContain(' AAA ');
+      expect((await machine.run(readOf('m'))).stdout).toBe(`${BLOCK}`);
+      await rig.kill('a');
+      await rig.kill('b');
+      const read = await machine.start(`${readOf('m')} of=/dev/null`);
+      await vi.waitFor(() => machine.run('dmsetup status --noflush | grep -E " RA?R "'), SLOW);
+      await machine.run('dmsetup resume c');
+      expect(await read.exited).toBe(1);
+    });
+    await machine.powerCut();
+  });
+
   it("all legs get that write, though the daemon loses its state between the kernel's two queries", async () => {
     const { rig, machine, legsWithBlockAt } = await beginRebuild(kind);
     await rig.daemon.stop('SIGTERM');
@@ -88,7 +119,7 @@ describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
 
 it('a labelled mirror reads its second source if the first leg dies, and the target fails only writes', async () => {
   const { rig, machine } = await beginRebuild('labelled', writeAt(UNCOPIED));
-  const read = `dd if=/dev/mapper/m-dmlog-writes bs=4k count=1 iflag=direct skip=${UNCOPIED / BLOCK.length}`;
+  const read = readOf('m-dmlog-writes');
   await withoutReloads(machine, async () => {
     await rig.failWrites('c');
     expect((await machine.run(read)).stdout).toBe(`${BLOCK}`);

@@ -20,6 +20,8 @@ const FORCED = {
   'no-handle-errors': 'Without `handle_errors` the kernel acknowledges what has failed, and tells no log.',
   'nameless-disks':
     'Nothing tells bare disks without an identity apart. The operator knows which was used last.',
+  'no-witness':
+    'Without a witness, a daemon that has lost its state or its peers cannot know which legs were dropped. I/O waits for all legs.',
   'lost-block': 'A block that no complete leg can read is gone. The daemon has reported it.',
   'survivor-death': 'The last leg does not die for good between its test and the record of the drop.',
   'last-leg-fsync':
@@ -30,6 +32,8 @@ const FORCED = {
     'Without `integrated_flush` the kernel does not repeat marks that a daemon has lost before their FLUSH. All regions count as written.',
   'outdated-log':
     'A leg that is forced to start may have data that its log never recorded. All regions count as written, as with an outdated bitmap of md.',
+  'unasked-read':
+    "A local kernel does not say whether it asks for a read or a write, and reads a region under a write without asking. Until reads are direct, they can reach a rebuild's failed target if all other legs fail.",
   'default-leg-read':
     'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
 } as const;

@@ -21,8 +21,8 @@ export const UNPROVEN_RETURNS = change(
 
 export const UNTESTED_SOURCES = change(
   'daemon/src/cluster/resync/shared-copier.ts',
-  'this.#needsCopy(query) ? this.#plan : null',
-  'null',
+  'this.#needsCopy(query) ? this.#plan : missed',
+  'missed',
 );
 
 export const EARLY_NOT_IN_SYNC = change(
@@ -78,3 +78,9 @@ export const SHOWN_DURING_SWAP = change(
   ' && !this.#isSwapping',
   '',
 );
+
+export const READS_THROUGH_REBUILD = [
+  change('daemon/src/read-path/local-reads.ts', 'this.#copier?.rebuildsFromSeveral === true', 'false'),
+  change('daemon/src/resync/on-demand-rebuild.ts', 'this.#init.isBypassed?.() === true', 'false'),
+  change('daemon/src/resync/on-demand-rebuild.ts', 'if (readsLetters && (await', 'if (false && (await'),
+] as const;

@@ -401,7 +401,7 @@ const STORY_SEEDS = [
   // The witness and the old leg fail during `leg replace`. No table without that leg acknowledges an fsync.
   7_647_142,
   // The witness fails during the drop of one of three legs. Then the new first leg dies.
-  7_221_185, 11_224_160,
+  7_221_185, 11_224_160, 111_550_069,
   // A second leg fails while the drop of the first is recorded. The third stays complete through a power cut.
   11_570_887,
   // The state is lost, and only the target's copy of the log has a mark. The source takes no write without it.
@@ -447,6 +447,16 @@ const STORY_SEEDS = [
   12_567_356,
   // A leg without a readable sector is dropped, and comes back with the regions that it missed.
   11_386_903,
+  // A write meets a region that the failed target of a rebuild lacks. No read can reach that target.
+  207_510_202, 208_510_020, 208_510_097,
+  // The same after a lost state, on a node that cannot identify its pulled leg.
+  212_510_084,
+  // A used disk misses the copy for a first write, while the writer takes its mirror down or is halted.
+  408_000_071, 408_650_822,
+  // A table that is only loaded, or was replaced, reconnects beside the live one.
+  113_401_796, 110_540_572,
+  // The ring changes while a founder refuses its start.
+  103_540_245,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

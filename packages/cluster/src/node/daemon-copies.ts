@@ -46,6 +46,11 @@ export class DaemonCopies {
     return this.#core.timeouts.hasStopped;
   }
 
+  /** Like {@link isSuspending}, and also true while this daemon may have missed the PRESUSPEND. */
+  get mayBeSuspending(): boolean {
+    return this.#core.timeouts.mayHaveStopped;
+  }
+
   /** Some copy has begun, and {@link end} was not called for it. */
   get areUnderWay(): boolean {
     return this.#core.recovery.copying.size > 0;

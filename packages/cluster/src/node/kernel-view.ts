@@ -102,6 +102,8 @@ export class KernelView {
   /** See {@link ReplicatedState.syncHint}. */
   syncHint(state: ReplicatedState, nodeId: number): number {
     let hint = state.syncHint(nodeId);
+    if (this.#controls.asksForGivenUp && state.givenUp.count > 0)
+      hint = Math.min(hint, state.givenUp.nextOne(0));
     // The kernel asks before it writes such a region, as long as it has to wait.
     for (const region of this.#oneLeg ?? []) if (region < hint && state.suspect.get(region)) hint = region;
     return hint;

@@ -32,6 +32,8 @@ export class ReplicaControls {
   writesAllLegs = false;
   /** Every leg has every acknowledged write. So the kernel may read any leg of a region that is out of sync. */
   readsAnyLeg = false;
+  /** The hint stays below the given-up regions, so that the daemon can put their writes off. */
+  asksForGivenUp = false;
   /** The kernel gets no region to recover, because the daemon copies (`Replica.copies`). */
   copiesByDaemon = false;
   /** RESUME is not answered, so no I/O of that table begins. */

@@ -126,6 +126,17 @@ export async function endsEarlierIo(
   return (await Promise.all(ends)).every(Boolean);
 }
 
+/** Whether the mirror that holds this log device has a read under way. False if sysfs cannot tell. */
+export async function hasReadsInFlight(
+  logDevice: string,
+  roots: SystemRoots = SYSTEM_ROOTS,
+): Promise<boolean> {
+  const mirrors = await mapperHoldersOf(logDevice, roots).catch(() => []);
+  return (await Promise.all(mirrors.map((mirror) => readsInFlightOf(mirror, roots)))).some(
+    (count) => count > 0,
+  );
+}
+
 /**
  * For a request that waits for the daemon: whether the mirror's worker may have sent it while it holds a failed write or
  * fsync. Such a mirror neither becomes idle nor ends all that it has. Watches for `msMax` at most, and never rejects.

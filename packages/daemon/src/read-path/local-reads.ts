@@ -4,7 +4,7 @@ import { isComplete } from '@dmlog/log/internal';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
-import { regionsOf, unsure, verdictOf } from './verdict.js';
+import { regionsOf, survivorsOf, unsure, verdictOf } from './verdict.js';
 
 const isRebuiltFromFirst = ({ devices, inTable }: RecordedLegs): boolean =>
   inTable > 1 && devices.every((leg, at) => isComplete(leg) === (at === 0));
@@ -14,7 +14,7 @@ export class LocalReads implements DirectReads {
   readonly #log: DirtyLog;
   readonly #mirror: ServedLegs;
   readonly #counters: ServedCounters;
-  readonly #copier: Pick<Copier, 'hasAnsweredEarly'> | undefined;
+  readonly #copier: Pick<Copier, 'hasAnsweredEarly' | 'rebuildsFromSeveral'> | undefined;
 
   constructor(log: DirtyLog, mirror: ServedLegs, counters: ServedCounters, copier: Copier | undefined) {
     this.#copier = copier;
@@ -43,6 +43,8 @@ export class LocalReads implements DirectReads {
       if (recorded === null && facts.isHeld && labelled !== undefined) return { kind: 'halted' };
       if (recorded !== null && isRebuiltFromFirst(recorded)) return verdictOf(recorded, null);
     }
+    if (recorded !== null && !facts.hasWrongFirst && this.#copier?.rebuildsFromSeveral === true)
+      return survivorsOf(recorded, this.#mirror.failures.unsound);
     if (recorded === null || facts.hasWrongFirst || needsTable === 'reconnected')
       return unsure('its legs are not known yet');
     // After an early answer the mirror could read a stale leg. A table that the daemon copies has handle_errors.

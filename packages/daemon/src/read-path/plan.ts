@@ -41,7 +41,8 @@ export function wantedPath(
     inTable.findIndex((leg) => leg.device === deviceNumber && leg.offsetSectors === offsetSectors),
   );
   // Only the first leg of a table gets every write for certain.
-  if (verdicts.length > 1 || places[0] !== 0 || places.includes(-1)) return indirect('its table is changing');
+  const lacksFirst = places[0] !== 0 && verdict.mayOmitFirst !== true;
+  if (verdicts.length > 1 || lacksFirst || places.includes(-1)) return indirect('its table is changing');
   const rank = ({ deviceNumber }: LegPlace): number => demoted.indexOf(deviceNumber);
   const legs = [...verdict.legs].sort((a, b) => rank(a) - rank(b));
   const tableLegs = legs.map(({ deviceNumber, offsetSectors }) => ({ device: deviceNumber, offsetSectors }));

@@ -18,6 +18,17 @@ export function verdictOf({ devices, inTable }: RecordedLegs, doubt: string | nu
   return legs.length > 1 && doubt !== null ? unsure(doubt) : { kind: 'legs', legs };
 }
 
+/**
+ * The verdict after a failure, for a table whose writes still go to all legs (rule: no read beside an uncopied write). A leg that
+ * has failed may have lost its cache, so it is read only if all have.
+ */
+export function survivorsOf(recorded: RecordedLegs, failed: readonly string[]): ReadVerdict {
+  const verdict = verdictOf(recorded, null);
+  if (verdict.kind !== 'legs') return verdict;
+  const sound = verdict.legs.filter(({ deviceNumber }) => !failed.includes(deviceNumber));
+  return { kind: 'legs', legs: sound.length > 0 ? sound : verdict.legs, mayOmitFirst: true };
+}
+
 /** The regions that a range of bytes touches: `from..to-1`. */
 export function regionsOf({ from, length }: Range, log: Pick<DirtyLog, 'parameters'>): [number, number] {
   const regionBytes = log.parameters.regionSizeSectors * SECTOR_BYTES;

@@ -168,6 +168,11 @@ export class Copier implements ServedCopier {
     return isDaemonCopying(this.#state) ? this.#state.legs.length : 0;
   }
 
+  /** After a failure such a rebuild may call a region in sync that its target lacks. */
+  get rebuildsFromSeveral(): boolean {
+    return withoutCopier(this.#state).mode === ResyncMode.ON_DEMAND;
+  }
+
   get #isOnDemand(): boolean {
     return this.#state.mode === ResyncMode.ON_DEMAND;
   }
@@ -408,7 +413,7 @@ export class Copier implements ServedCopier {
     this.#legs = 'opening';
     let error: unknown = null;
     const [legs] = await Promise.all([
-      openTableLegs(withoutCopier(this.#state).mode === ResyncMode.ON_DEMAND).catch((cause: unknown) => {
+      openTableLegs(this.rebuildsFromSeveral).catch((cause: unknown) => {
         error = cause;
         return null;
       }),

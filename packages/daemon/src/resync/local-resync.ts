@@ -19,6 +19,7 @@ import {
   readImageRecord,
 } from '@dmlog/log';
 import { type ImageSubject, isComplete, judgeRecord } from '@dmlog/log/internal';
+import { endsEarlierIo } from '../devices/earlier-writes.js';
 import { mayWriteLegs } from '../devices/live-mirror.js';
 import type { Legs } from '../devices/opened-store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
@@ -68,6 +69,8 @@ export class LocalResync {
       const table = await init.legs?.survey?.(init.uuid).catch(() => null);
       return places.every((place) => table?.[place]?.isPulled === true);
     };
+    const deviceNumbers = (): string[] =>
+      mirror.recorded?.devices.flatMap(({ deviceNumber }) => deviceNumber ?? []) ?? [];
     this.copier = new Copier({
       log,
       openTableLegs: (mayLackLegs) => this.#openLegs(mayLackLegs),
@@ -85,14 +88,11 @@ export class LocalResync {
       arePulled,
       isLabelled: mirror.labelled !== undefined,
       readLetters: init.probe && legHealthReader(init.probe.ask, init.uuid),
+      isBypassed: () => init.areReadsDirect(init.uuid),
+      endsEarlierIo: () => endsEarlierIo(deviceNumbers().slice(0, mirror.recorded?.inTable)),
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>
-        wakeMirror(
-          init.uuid,
-          mirror.recorded?.devices.flatMap(({ deviceNumber }) => deviceNumber ?? []) ?? [],
-          region * log.parameters.regionSizeSectors,
-          isNeeded,
-        ),
+        wakeMirror(init.uuid, deviceNumbers(), region * log.parameters.regionSizeSectors, isNeeded),
       ...init,
     });
   }

@@ -19,6 +19,10 @@ export interface OnDemandInit {
   /** The record is on the legs, so it can be written again once a source works. */
   readonly isLabelled?: boolean;
   readonly readLetters?: (() => Promise<readonly SeenLeg[]>) | undefined;
+  /** Whether no read enters the mirror. Absent: reads may. */
+  readonly isBypassed?: () => boolean;
+  /** Waits for the I/O that could give a leg a letter before the kernel has chosen one. False: a leg hangs. */
+  readonly endsEarlierIo?: () => Promise<boolean>;
 }
 
 /**
@@ -81,9 +85,12 @@ export class OnDemandRebuild {
     regions: readonly number[],
   ): Promise<ResyncState | null> {
     this.isDeciding = true;
+    if (hasSource && this.#init.isBypassed?.() === true) return this.#allow(regions);
     const targets = this.failed.filter((place) => !sources.includes(place));
     const needsLetters = hasSource ? areReadLast(targets, sources) : !sources.includes(0);
-    const seen = needsLetters && regions.length > 0 ? await this.#readLetters() : [];
+    const readsLetters = needsLetters && regions.length > 0;
+    if (readsLetters && (await this.#init.endsEarlierIo?.()) === false) return null;
+    const seen = readsLetters ? await this.#readLetters() : [];
     const stale = [...seen.keys()].filter((place) => place > 0 && !sources.includes(place));
     if (stale.length === 0) return this.#end(hasSource, sources, targets);
     const next = legReadNext(seen);
@@ -91,6 +98,10 @@ export class OnDemandRebuild {
     if (hasSource ? stale.includes(next) : next !== 0) return { mode: ResyncMode.KERNEL, legs: this.failed };
     const needsCopy = !areReadLast(stale, sources) || (next === 0 && !sources.includes(0));
     if (hasSource && needsCopy) return this.#end(true, sources, targets);
+    return this.#allow(regions);
+  }
+
+  #allow(regions: readonly number[]): null {
     for (const region of regions) this.allowOnce(region);
     return null;
   }

@@ -22,6 +22,8 @@ export interface CopyPlan extends CopyLegs {
   readonly copiesBeforeReads: boolean;
   /** A leg is about to be dropped. */
   readonly isFailing: boolean;
+  /** A stale leg has failed on some node, and may have missed a copy. */
+  readonly hasFailedTarget: boolean;
 }
 
 /** A leg that has failed on any node may have lost its cache. It is the source only if the mirror has no other. */
@@ -31,12 +33,14 @@ export function planCopies(legs: MirrorLegs, facts: AheadFacts): CopyPlan {
   const failed = facts.reports.flatMap((report) => report.failed);
   const toDrop = dueToDrop(legs, facts.reports);
   const sound = complete.filter(({ id }) => !failed.includes(id));
+  const stale = used.filter((leg) => !complete.includes(leg));
   return {
     legs: used,
     sources: sound.length > 0 ? sound : used.slice(0, 1).filter((leg) => !toDrop.includes(leg)),
-    stale: used.filter((leg) => !complete.includes(leg)),
+    stale,
     copiesBeforeReads: complete.length > 1 && complete.length < used.length,
     isFailing: toDrop.length > 0,
+    hasFailedTarget: stale.some(({ id }) => failed.includes(id)),
   };
 }
 

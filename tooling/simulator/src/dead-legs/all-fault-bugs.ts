@@ -205,4 +205,28 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: "this.state === 'live' ? 0 : errno",
     replace: 'errno',
   },
+  {
+    name: 'a core log begins for a table that is only loaded',
+    seed: 113_401_796,
+    on: 'dead log and dead legs',
+    file: 'packages/daemon/src/requests/dispatcher.ts',
+    find: 'mayBeOnlyLoaded(this.logs, served, isUsed)',
+    replace: 'false',
+  },
+  {
+    name: 'a mirror that is being removed founds the log',
+    seed: 103_540_245,
+    on: 'shared dead legs',
+    file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
+    find: 'founder.stoppedStart = subject;',
+    replace: '',
+  },
+  {
+    name: 'a replaced bare table takes a clustered log from the live one',
+    seed: 110_540_572,
+    on: 'all faults and shared dead legs',
+    file: 'packages/daemon/src/cluster/replicas/served-clustered-log.ts',
+    find: '? this.#isLiveBare()',
+    replace: '? true',
+  },
 ];

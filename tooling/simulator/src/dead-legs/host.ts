@@ -136,6 +136,7 @@ export class Host implements System, MirrorIo {
   }
 
   readsInFlight(deviceNumber: string): number {
+    if (deviceNumber === MIRROR_NUMBER) return this.kernel.readsInFlight;
     return this.mapper.transfers.filter(({ readsFrom }) => readsFrom === deviceNumber).length;
   }
 

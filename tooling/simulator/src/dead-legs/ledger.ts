@@ -124,9 +124,13 @@ export class Ledger {
   }
 
   /** I4, for direct reads that no program makes. A disk whose path fails may work again at any moment. */
-  checkReadPath(node: number, paths: readonly DiskPath[]): void {
+  checkReadPath(node: number, paths: readonly DiskPath[], region?: number): void {
+    const floor =
+      region === undefined
+        ? this.acknowledged
+        : this.acknowledged.map((value, block) => (Math.floor(block / BLOCKS) === region ? value : EMPTY));
     for (const { disk } of paths) {
-      const block = disk?.state === 'plugged' ? lacking(disk.visible, this.acknowledged) : -1;
+      const block = disk?.state === 'plugged' ? lacking(disk.visible, floor) : -1;
       if (block < 0 || (disk === this.lostCache && excuse('lost-cache-read'))) continue;
       const what = `reads may go to ${disk?.name}, which lacks write ${this.acknowledged[block]}`;
       throw new SimulationFailure('I4', what, { node, region: Math.floor(block / BLOCKS) });

@@ -47,6 +47,11 @@ export class ReadDevice extends InnerDevice<ReadTable> {
     return live.paths.filter((_, place) => !live.failed.has(place));
   }
 
+  /** A read that begins now goes through the mirror. */
+  get isIndirect(): boolean {
+    return this.live?.count === 0 && !this.isSuspended && !this.isSuspending;
+  }
+
   override get status(): string {
     if (this.live === null) return '';
     const { line, paths, failed, dead } = this.live;

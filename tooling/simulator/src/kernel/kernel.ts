@@ -176,6 +176,10 @@ export class Kernel {
     if (isRequeued) this.#deferred.push(bio);
   }
 
+  get readsInFlight(): number {
+    return this.#inFlight - this.writesInFlight;
+  }
+
   /** Starts a command of an operator, unless one is under way. `done` is told 0 or a negative errno. */
   operate(command: Body<number>, done: (result: number) => void = () => {}): boolean {
     if (this.#operator !== null) return false;

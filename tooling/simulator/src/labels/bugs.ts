@@ -27,6 +27,7 @@ import {
 import {
   EARLIER_FOUNDING_READ,
   EARLY_HAND_OVER,
+  READS_THROUGH_REBUILD,
   READS_WITHOUT_STATE,
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
@@ -587,6 +588,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
     find: ': next !== 0',
     replace: ': false',
+    given: READS_THROUGH_REBUILD,
   },
   {
     name: 'a drop without the table lock undoes a growth',
@@ -620,8 +622,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a failed FLUSH during a drop makes a source stale',
-    seed: 7_221_185,
-    on: 'labels',
+    seed: 111_550_069,
+    on: 'all faults and labels',
     file: 'packages/log/src/disk/leg-record.ts',
     find: ' && labelled !== true',
     replace: '',
@@ -665,7 +667,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
     find: '= !areGone &&',
     replace: '=',
-    given: [...STALE_LEGS_LAST, ...UNCHECKED_ENDS],
+    given: [...STALE_LEGS_LAST, ...UNCHECKED_ENDS, ...READS_THROUGH_REBUILD],
   },
   {
     name: 'a refused table gets no answer about work',

@@ -66,8 +66,8 @@ export const COPIER_BUGS: readonly Mutation[] = [
     seed: 8_650_037,
     on: 'shared labels',
     file: COPIER,
-    find: 'isWrite || claims.isCopied(region) ?',
-    replace: 'true ?',
+    find: '!claims.isCopied(region) ?',
+    replace: 'false ?',
     given: [STALE_SHARED_LEGS_LAST, ALWAYS_GIVES_UP],
   },
   {

@@ -263,8 +263,7 @@ export class LabelFaults {
     this.#count(`node ${nodeId}: its daemon's state is lost`);
     coverage.saw('daemon state lost');
     host.loseState();
-    // Without a witness nothing shows any more which legs are current.
-    const lacksWitness = parameters.witness === 'none' || harm.isWitnessHarmed;
+    const lacksWitness = (parameters.witness === 'none' || harm.isWitnessHarmed) && excuse('no-witness');
     if (lacksWitness) for (const disk of harm.sound) harm.hit(disk);
     if (table !== null) table.hasSeenFault = true;
     ledger.isStateLost = true;

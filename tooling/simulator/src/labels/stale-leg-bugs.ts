@@ -1,7 +1,8 @@
 /** Planted bugs that the seeds of `drawStaleLegFault`, `drawAbsentNodeFault` and `drawLateFailure` find. */
-import type { Mutation } from '../mutate.js';
+import { change, type Mutation } from '../mutate.js';
 import {
   EARLIER_FOUNDING_READ,
+  READS_THROUGH_REBUILD,
   READS_WITHOUT_STATE,
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
@@ -100,5 +101,39 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: "stale leg: a replaced table writes its clean bits under the next table's record",
     seed: 11_575_252,
     on: 'all faults and labels',
+  },
+  {
+    ...READS_THROUGH_REBUILD[0],
+    name: 'uncopied write: local reads enter the mirror after a failure',
+    seed: 207_510_202,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/cluster/resync/shared-copier.ts', 'this.#rebuildThatMisses(query.region)', 'null'),
+    name: 'uncopied write: a cluster lets it pass beside reads',
+    seed: 208_510_020,
+    on: 'shared labels',
+  },
+  {
+    ...change('cluster/src/node/kernel-view.ts', 'this.#controls.asksForGivenUp', 'false'),
+    name: 'uncopied write: the hint passes its region',
+    seed: 208_510_097,
+    on: 'shared labels',
+  },
+  {
+    name: 'uncopied write: a node that cannot identify its legs lets it pass',
+    seed: 212_510_084,
+    on: 'all faults and shared labels',
+    file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
+    find: 'this.heldPlan = isHeld',
+    replace: 'this.heldPlan = false',
+  },
+  {
+    name: 'a suspended writer forgets that a used disk has missed its first copy',
+    seed: 408_000_071,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
+    find: 'doubtRegions(this.replica, runs);',
+    replace: ';',
   },
 ];

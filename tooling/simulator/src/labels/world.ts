@@ -25,6 +25,7 @@ import { LabelLedger } from './ledger.js';
 import { LabelOperator } from './operator.js';
 import { describeLabelWorld, fullStepsOf, type LabelParameters, labelParametersOf } from './parameters.js';
 import type { Machine } from './site.js';
+import { checkUnaskedReads } from './unasked-reads.js';
 
 /** Steps for each node within which a goal must be reached after the faults (I3). */
 const GOAL_STEPS_MAX = 12_000;
@@ -286,6 +287,7 @@ export class LabelWorld implements FaultSite {
         this.otherDisks.some(({ worksForAll }) => !worksForAll) ||
         mapper.table.paths.some(({ disk }) => disk?.worksForAll !== true || disk.bad.size > 0);
     }
+    for (const host of hosts) checkUnaskedReads(host);
     if (hosts.length > 1) for (const host of hosts) this.#doubtPulled(host);
     if (this.stepNumber % 16 === 0 && this.#unfinished() === null) this.#sawWhole();
   }
@@ -369,8 +371,8 @@ export class LabelWorld implements FaultSite {
       await this.#reach(() => this.#badSectors.left, false);
     }
     this.#badSectors.repair();
-    // Rule: a lone leg needs a witness.
-    if (harm.hasLostPeers && this.parameters.witness === 'none' && this.legs.some((leg) => !leg.worksForAll))
+    const isUnproven = this.parameters.witness === 'none' && this.legs.some((leg) => !leg.worksForAll);
+    if (harm.hasLostPeers && isUnproven && excuse('no-witness'))
       for (const disk of harm.sound) harm.hit(disk);
     if (harm.sound.length > 0 && !harm.isWitnessHarmed) await this.#reach(waiting, false);
     this.story?.('the operator repairs');

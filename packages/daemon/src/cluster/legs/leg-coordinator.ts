@@ -1,6 +1,7 @@
 import { LostWritesError } from '@dmlog/block-device/internal';
 import type { ReplicatedState } from '@dmlog/cluster';
 import {
+  type AheadFacts,
   type CopyPlan,
   type Directive,
   directiveKey,
@@ -64,7 +65,10 @@ export interface LegCoordinatorInit {
 export class LegCoordinator {
   /** Null while the daemon must not copy. */
   copyPlan: CopyPlan | null = null;
+  /** The group's rebuild, while this node cannot identify the legs of its labelled table, and so copies nothing. */
+  heldPlan: CopyPlan | null = null;
   readonly devices: NodeDevices;
+  readonly logDevice: string;
   readonly growth: Growth;
   readonly #init: LegCoordinatorInit;
   readonly #table: OwnTable;
@@ -90,6 +94,7 @@ export class LegCoordinator {
     const { controls, image } = host.replica;
     this.#init = init;
     this.devices = devices;
+    this.logDevice = init.logDevice;
     this.#machine = new LegMachine({ uuid: host.uuid, logger: init.logger });
     this.#notes = new LegNotes(host, init.logger);
     this.#table = new OwnTable(devices, host, init.logDevice, init.logger);
@@ -403,12 +408,21 @@ export class LegCoordinator {
     const lacksSource = !controls.copiesByDaemon && losesFirst(directive, this.#allReports);
     if (follower.isRefused || this.#isRemoved || isOther || lacksSource) controls.recoveryHolds.add(HOLD);
     else controls.recoveryHolds.delete(HOLD);
-    const legs = controls.copiesByDaemon && this.followsDirective ? directive?.legs : null;
-    this.copyPlan = legs == null ? null : planCopies(legs, { ...facts, reports: this.#allReports });
+    this.#planCopies({ ...facts, reports: this.#allReports });
     this.#keepTicking();
     const wantsStep = this.#leader?.wantsStep === true;
     if (this.#leader !== null) this.#leader.wantsStep = false;
     return wantsStep || (held && !controls.holdsResume) || (heldReconnect && !controls.holdsReconnect);
+  }
+
+  #planCopies(facts: AheadFacts): void {
+    const { controls, parameters } = this.#init.host.replica;
+    const legs = facts.directive?.legs ?? null;
+    const plan = legs && planCopies(legs, facts);
+    this.copyPlan = controls.copiesByDaemon && this.followsDirective ? plan : null;
+    const isHeld = controls.failsFlush && parameters.labelled === true;
+    this.heldPlan = isHeld && legs !== null && isCopying(legs) ? plan : null;
+    controls.asksForGivenUp = this.heldPlan !== null || this.copyPlan?.copiesBeforeReads === true;
   }
 
   /** Checks the first table of a joining node, also if no directive names legs. */

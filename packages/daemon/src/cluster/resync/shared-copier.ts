@@ -4,7 +4,7 @@ import { type CopyPlan, legsForResync, suitsCopier } from '@dmlog/legs/internal'
 import type { Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../../base/logging.js';
-import { endsEarlierIo } from '../../devices/earlier-writes.js';
+import { endsEarlierIo, hasReadsInFlight } from '../../devices/earlier-writes.js';
 import { legHealthReader } from '../../failover/tables.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { LateReply, ServedCopier } from '../../requests/served.js';
@@ -18,6 +18,7 @@ import { HeldQueries, type Query, type Wait } from './held-queries.js';
 import type { IdleKernel } from './idle-kernel.js';
 import { TableLegs } from './table-legs.js';
 import { UncopiedReads } from './uncopied-reads.js';
+import { UncopiedWrites } from './uncopied-writes.js';
 
 interface CopierHost {
   readonly uuid: string;
@@ -33,7 +34,7 @@ interface SharedCopierInit {
   readonly host: CopierHost;
   readonly coordinator: Pick<
     LegCoordinator,
-    'copyPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review' | 'devices'
+    'copyPlan' | 'heldPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review' | 'devices' | 'logDevice'
   >;
   readonly limits: CopyLimits;
   readonly lostBlocks: LostBlocks;
@@ -59,6 +60,7 @@ export class SharedCopier implements ServedCopier {
   readonly #running: RunningCopies;
   readonly #queries: HeldQueries;
   readonly #reads: UncopiedReads;
+  readonly #writes: UncopiedWrites;
   readonly #report: CopyReport;
   #legs: TableLegs | 'closed' | 'opening' = 'closed';
   /** The identities of the legs that have failed a write. */
@@ -86,11 +88,17 @@ export class SharedCopier implements ServedCopier {
       announce: () => copies.announce(),
       reply: (seq, port, errno) => host.io.whenServing(() => init.reply(seq, port, errno)),
     });
+    const repeat = ({ seq, port }: Query): void =>
+      host.io.whenServing(() => init.reply(seq, port, Errno.EAGAIN));
     this.#reads = new UncopiedReads({
       readLetters: legHealthReader(init.coordinator.devices.ask, host.uuid),
       endsEarlierIo,
       canRead,
-      repeat: ({ seq, port }) => host.io.whenServing(() => init.reply(seq, port, Errno.EAGAIN)),
+      repeat,
+    });
+    this.#writes = new UncopiedWrites({
+      hasReads: () => hasReadsInFlight(init.coordinator.logDevice),
+      repeat,
     });
     this.#running = new RunningCopies({
       uuid: host.uuid,
@@ -138,15 +146,36 @@ export class SharedCopier implements ServedCopier {
 
   #takesQuery(query: Query, effects: Effects): boolean {
     const isInSync = this.#reads.takeAnswer(query.region);
-    const plan = this.#needsCopy(query) ? this.#plan : null;
-    if (plan !== null && isInSync !== null) {
-      if (isInSync) effects.value(1);
-      return isInSync;
+    const missed = this.#rebuildThatMisses(query.region);
+    const isMissed = missed !== null;
+    const plan = this.#needsCopy(query) ? this.#plan : missed;
+    if (plan !== null && !query.isWrite && isInSync !== null) {
+      if (!isInSync && !isMissed) return false;
+      effects.value(Number(isInSync));
+      return true;
     }
     if (this.#queries.hold(query)) queueMicrotask(() => this.#step());
-    else if (plan === null || !this.#reads.check(query, plan)) return false;
+    else if (isMissed && query.isWrite) return this.#putsOffWrite(query, effects);
+    else if (plan === null || !this.#reads.check(query, plan, isMissed)) return false;
     effects.later();
     return true;
+  }
+
+  /** Null unless the log calls the region in sync, and a stale leg may have missed its copy. */
+  #rebuildThatMisses(region: number): CopyPlan | null {
+    const { host, coordinator } = this.#init;
+    const plan = this.#plan;
+    if (!host.replica.copies.isWrittenUncopied(region)) return null;
+    if (plan === null) return coordinator.heldPlan;
+    return plan.copiesBeforeReads && plan.hasFailedTarget && host.claims.isCopied(region) ? plan : null;
+  }
+
+  #putsOffWrite(query: Query, effects: Effects): boolean {
+    const { replica } = this.#init.host;
+    const step = this.#writes.decide(query, replica.copies.mayBeSuspending);
+    if (step === 'requeue') effects.pair(1, replica.tellHint());
+    else if (step === 'later') effects.later();
+    return step !== 'pass';
   }
 
   stopFor(seq: number, port: number, effects: Effects): boolean {
@@ -235,7 +264,8 @@ export class SharedCopier implements ServedCopier {
     const { copies } = replica;
     const plan = this.#plan;
     if (plan === null || !(isWrite || plan.copiesBeforeReads)) return null;
-    if (copies.isWrittenUncopied(region)) return isWrite || claims.isCopied(region) ? null : 'unleased';
+    if (copies.isWrittenUncopied(region))
+      return plan.copiesBeforeReads && !claims.isCopied(region) ? 'unleased' : null;
     // Until then another node could give the region up, and copy it under this kernel's write.
     if (!isWrite && copies.isUnannounced(region)) return 'announcing';
     if (copies.isCopiedElsewhere(region)) return isWrite ? null : 'elsewhere';
@@ -300,6 +330,8 @@ export class SharedCopier implements ServedCopier {
     if (this.#isClosed) return this.#closeLegs();
     const { host } = this.#init;
     const { copies } = host.replica;
+    // Other nodes adopt a claimed copy, so they must hear of its failure first.
+    if (failure !== null) this.#fail(failure);
     if (run.isUnleased) this.#isCopyingClaim = false;
     if (run.isUnleased && failure?.kind !== 'aborted') host.claims.copied(run.from);
     const isCopied = failure === null && !run.isUnleased;
@@ -311,7 +343,6 @@ export class SharedCopier implements ServedCopier {
         .then(() => host.io.whenServing(() => this.#finish()));
       return;
     }
-    if (failure !== null) this.#fail(failure);
     host.step((effects) => copies.end(run.from, run.to, isCopied, effects));
   }
 

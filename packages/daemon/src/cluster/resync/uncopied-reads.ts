@@ -34,18 +34,24 @@ export class UncopiedReads {
     return found?.region === region ? found.isInSync : null;
   }
 
-  /** Checks the sources, and has the kernel repeat the query. False: the order of the legs allows only "no". */
-  check(query: Query, plan: CopyPlan): boolean {
+  /**
+   * Checks the sources, and has the kernel repeat the query. False: the order of the legs allows only "no".
+   *
+   * @param mayBeForWrite "no" would send that write to the first leg alone, unless a leg has a letter.
+   */
+  check(query: Query, plan: CopyPlan, mayBeForWrite = false): boolean {
     const placesOf = (legs: readonly Leg[]): number[] => legs.map((leg) => plan.legs.indexOf(leg));
     if (!areReadLast(placesOf(plan.stale), placesOf(plan.sources))) return false;
     this.#waiting = query;
-    if (!this.#isChecking) void this.#answer(plan);
+    if (!this.#isChecking) void this.#answer(plan, mayBeForWrite);
     return true;
   }
 
-  async #answer(plan: CopyPlan): Promise<void> {
+  async #answer(plan: CopyPlan, mayBeForWrite: boolean): Promise<void> {
     this.#isChecking = true;
-    const isInSync = await this.#hasSource(plan);
+    let isInSync = await this.#hasSource(plan);
+    if (isInSync === false && mayBeForWrite)
+      isInSync = (await this.#readLetters())?.every(({ health }) => health === 'A') ?? null;
     this.#isChecking = false;
     if (this.#waiting === null) return;
     this.#found = isInSync === null ? null : { region: this.#waiting.region, isInSync };
