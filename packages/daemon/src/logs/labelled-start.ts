@@ -52,8 +52,10 @@ export class LabelledStart {
     const { facts } = this.#mirror;
     if (previous !== null) facts.former = previous.#asFormer();
     else facts.former = { ...facts.former, isOnRecord: isOnlyTable && !this.#disk.hasLostState };
-    // If this table is held, the record that it leaves may not say so any more.
-    if (isRead && !this.#disk.hasLostState && readImageRecord(this.#disk.image)?.hasSurvivors === true)
+    // If this table is held, the record that it leaves may not say so any more. Nor does the record with which the
+    // previous daemon began this table, but its plan has the sources.
+    const hasSurvivors = isRead && readImageRecord(this.#disk.image)?.hasSurvivors === true;
+    if (!this.#disk.hasLostState && (hasSurvivors || (this.#table.copier?.sourceCount ?? 0) > 1))
       facts.former = { ...facts.former, isOnRecord: true };
   }
 

@@ -79,6 +79,8 @@ export class ServedLog implements Served, IoTable {
   readonly name: LogName;
   readonly log: DirtyLog;
   hasReconnected = false;
+  /** The tables that were suspended already when this one was. Only labels prove that they are of one mirror. */
+  #replaced: readonly LogName[] = [];
   readonly counters = newServedCounters();
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
@@ -364,6 +366,10 @@ export class ServedLog implements Served, IoTable {
       if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
       this.#resumes();
     } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.checkSoon();
+    else if (view.type === RequestType.PRESUSPEND && this.#start !== null)
+      this.#replaced = this.#otherTables().flatMap(({ log, name }) =>
+        log.state === 'suspended' ? name : [],
+      );
     else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port))
       return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && this.#guards.lastCopy?.defers(view, port, effects))
@@ -519,8 +525,11 @@ export class ServedLog implements Served, IoTable {
     this.legFailed();
   }
 
+  /** The kernel does not repeat a DTR that finds no daemon, so logs of older tables may be left. */
   #previous(): Served | null {
-    const [only, ...more] = this.#otherTables();
+    const others = this.#otherTables();
+    const older = others.flatMap((other) => (other instanceof ServedLog ? other.#replaced : []));
+    const [only, ...more] = others.filter(({ name }) => !older.includes(name));
     return only?.log.state === 'suspended' && more.length === 0 ? only : null;
   }
 
