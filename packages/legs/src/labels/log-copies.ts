@@ -388,7 +388,8 @@ export class LogCopies {
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
     if (runs[0] === 0 && !hasOnlyWanted(session, this.#access)) await updateWanted(session, this.#access);
     // First: a region that any copy calls written is never made equal again, whatever ends this write.
-    if (fresh.length > 0 && session.copies.some(this.#firstWrites.isUsed))
+    const prepares = fresh.length > 0 && session.copies.some(this.#firstWrites.isUsed);
+    if (prepares)
       await this.#firstWrites.prepare(fresh, session.copies, sourcesOf(session), (copies, work) =>
         onEach(
           session,
@@ -398,6 +399,8 @@ export class LogCopies {
       );
     if (fresh.length > 0 && session.failed.size > 0) this.#access.onUnprepared?.(this.failedLegs, fresh);
     await writeCopies(session, pieces);
+    // The next epoch would give all failed legs another try, and so forget that they were not made equal.
+    if (prepares && session.copies.length === 0 && !session.label.isClustered) throw noCopy(session);
   }
 
   #dirtyAll(session: Session): Promise<void> {
