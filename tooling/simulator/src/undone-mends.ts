@@ -21,7 +21,7 @@ export const UNPROVEN_RETURNS = change(
 
 export const UNTESTED_SOURCES = change(
   'daemon/src/cluster/resync/shared-copier.ts',
-  'this.#needsCopy(query) ? this.#plan : missed',
+  'this.#planForRead(query) ?? missed',
   'missed',
 );
 

@@ -67,6 +67,8 @@ export class LegCoordinator {
   copyPlan: CopyPlan | null = null;
   /** The group's rebuild, while this node cannot identify the legs of its labelled table, and so copies nothing. */
   heldPlan: CopyPlan | null = null;
+  /** Of a labelled mirror. Its sources stay complete while this node is out of the group (rule: labels wait for fencing). */
+  lastPlan: CopyPlan | null = null;
   readonly devices: NodeDevices;
   readonly logDevice: string;
   readonly growth: Growth;
@@ -420,6 +422,7 @@ export class LegCoordinator {
     const legs = facts.directive?.legs ?? null;
     const plan = legs && planCopies(legs, facts);
     this.copyPlan = controls.copiesByDaemon && this.followsDirective ? plan : null;
+    if (facts.directive !== null && parameters.labelled === true) this.lastPlan = this.copyPlan;
     const isHeld = controls.failsFlush && parameters.labelled === true;
     this.heldPlan = isHeld && legs !== null && isCopying(legs) ? plan : null;
     controls.asksForGivenUp = this.heldPlan !== null || this.copyPlan?.copiesBeforeReads === true;

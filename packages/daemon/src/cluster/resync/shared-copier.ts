@@ -34,7 +34,15 @@ interface SharedCopierInit {
   readonly host: CopierHost;
   readonly coordinator: Pick<
     LegCoordinator,
-    'copyPlan' | 'heldPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review' | 'devices' | 'logDevice'
+    | 'copyPlan'
+    | 'heldPlan'
+    | 'lastPlan'
+    | 'liveLegs'
+    | 'tablePlaces'
+    | 'failLeg'
+    | 'review'
+    | 'devices'
+    | 'logDevice'
   >;
   readonly limits: CopyLimits;
   readonly lostBlocks: LostBlocks;
@@ -146,9 +154,10 @@ export class SharedCopier implements ServedCopier {
 
   #takesQuery(query: Query, effects: Effects): boolean {
     const isInSync = this.#reads.takeAnswer(query.region);
+    this.#writes.observe(this.#init.host.replica.copies.mayBeSuspending, performance.now());
     const missed = this.#rebuildThatMisses(query.region);
     const isMissed = missed !== null;
-    const plan = this.#needsCopy(query) ? this.#plan : missed;
+    const plan = this.#planForRead(query) ?? missed;
     if (plan !== null && !query.isWrite && isInSync !== null) {
       if (!isInSync && !isMissed) return false;
       effects.value(Number(isInSync));
@@ -172,7 +181,7 @@ export class SharedCopier implements ServedCopier {
 
   #putsOffWrite(query: Query, effects: Effects): boolean {
     const { replica } = this.#init.host;
-    const step = this.#writes.decide(query, replica.copies.mayBeSuspending);
+    const step = this.#writes.decide(query, replica.copies.mayBeSuspending, performance.now());
     if (step === 'requeue') effects.pair(1, replica.tellHint());
     else if (step === 'later') effects.later();
     return step !== 'pass';
@@ -247,15 +256,18 @@ export class SharedCopier implements ServedCopier {
   }
 
   /**
-   * Whether this is a read of a region that a stale leg may lack. Only a kernel that awaits its reload writes such a
-   * region, and only once it is given up.
+   * Null unless the log would keep this read on the first leg, though other legs have its region. Only a kernel that
+   * awaits its reload writes such a region, and only once it is given up.
    */
-  #needsCopy({ region, isWrite }: Query): boolean {
+  #planForRead({ region, isWrite }: Query): CopyPlan | null {
     const { replica } = this.#init.host;
-    if (isWrite || this.#plan?.copiesBeforeReads !== true || replica.isInSync(region)) return false;
+    const plan = this.#plan ?? (replica.operational ? null : this.#init.coordinator.lastPlan);
+    const hasOthers =
+      plan === this.#plan ? plan?.copiesBeforeReads : plan?.sources.some((leg) => leg !== plan.legs[0]);
+    if (isWrite || hasOthers !== true || replica.isInSync(region)) return null;
     const { state, member } = replica;
     const isReloaded = member !== null && state?.needReload.has(member.self.nodeId) === false;
-    return isReloaded || state?.givenUp.get(region) === false;
+    return isReloaded || state?.givenUp.get(region) === false ? plan : null;
   }
 
   #waitOf({ region, isWrite }: Query): Wait | null {

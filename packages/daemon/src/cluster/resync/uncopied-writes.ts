@@ -1,5 +1,8 @@
 import type { Query } from './held-queries.js';
 
+/** A worker that has only requeued writes sleeps for 200 ms (dm-raid1.c, delayed_wake). */
+const IDLE_MS_MIN = 100;
+
 interface UncopiedWritesInit {
   /** Whether a read is in the mirror. Never rejects. */
   readonly hasReads: () => Promise<boolean>;
@@ -13,8 +16,10 @@ interface UncopiedWritesInit {
  */
 export class UncopiedWrites {
   readonly #init: UncopiedWritesInit;
-  /** After PRESUSPEND the mirror takes new reads until its worker has ended a round (mirror_presuspend). */
-  #hasEndedRound = false;
+  /** When a write was requeued during the suspend. Null: the worker has had other work since. */
+  #idleSinceMs: number | null = null;
+  /** After PRESUSPEND the mirror takes new reads until its worker is idle (mirror_presuspend). */
+  #takesReads = true;
   /** Null: the kernel is not repeating a query. */
   #hasReads: boolean | null = null;
 
@@ -22,14 +27,19 @@ export class UncopiedWrites {
     this.#init = init;
   }
 
+  /** Call it for each query of the worker, before {@link decide}. */
+  observe(isSuspending: boolean, nowMs: number): void {
+    const wasIdle = this.#idleSinceMs !== null && nowMs >= this.#idleSinceMs + IDLE_MS_MIN;
+    this.#takesReads = !isSuspending || (this.#takesReads && !wasIdle);
+    this.#idleSinceMs = null;
+  }
+
   /** `later`: the kernel will be made to repeat the query. */
-  decide(query: Query, isSuspending: boolean): 'pass' | 'requeue' | 'later' {
+  decide(query: Query, isSuspending: boolean, nowMs: number): 'pass' | 'requeue' | 'later' {
     const hasReads = this.#hasReads;
-    const takesReads = !isSuspending || !this.#hasEndedRound;
     this.#hasReads = null;
-    // The kernel sends this query at most four times a second.
-    this.#hasEndedRound = isSuspending;
-    if (takesReads || hasReads === true) return 'requeue';
+    if (isSuspending) this.#idleSinceMs = nowMs;
+    if (this.#takesReads || hasReads === true) return 'requeue';
     if (hasReads === false) return 'pass';
     void this.#init.hasReads().then((found) => {
       this.#hasReads = found;
