@@ -401,7 +401,7 @@ const STORY_SEEDS = [
   // The witness and the old leg fail during `leg replace`. No table without that leg acknowledges an fsync.
   7_647_142,
   // The witness fails during the drop of one of three legs. Then the new first leg dies.
-  7_221_185, 11_224_160, 111_550_069,
+  7_221_185, 11_224_160, 111_550_098,
   // A second leg fails while the drop of the first is recorded. The third stays complete through a power cut.
   11_570_887,
   // The state is lost, and only the target's copy of the log has a mark. The source takes no write without it.
@@ -457,6 +457,14 @@ const STORY_SEEDS = [
   113_401_796, 110_540_572,
   // The ring changes while a founder refuses its start.
   103_540_245,
+  // A suspend waits for a busy worker, while a write waits for a failed target.
+  512_511_074,
+  // The first leg of a rebuild dies during a ring change. Reads go on.
+  508_585_715,
+  // All used disks fail the zeros for a first write, and recover.
+  511_571_005,
+  // The daemon misses a DTR, and the next table is held for the witness. Both sources stay complete.
+  111_550_069,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

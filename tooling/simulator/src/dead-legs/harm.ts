@@ -9,7 +9,7 @@ export class Harm {
   isWitnessHarmed = false;
   /** A leg is dead, or a forced start was broken off. Only the operator's word may start the mirror. */
   needsWord = false;
-  /** All peers of a node have died while it was cut off. It cannot know which legs they have dropped. */
+  /** A daemon was cut off, down or without quorum, and a peer that may have dropped a leg meanwhile cannot tell it. */
   hasLostPeers = false;
   /** Disks that have lost their cache while the power was on. */
   readonly forgetful = new Set<Disk>();

@@ -622,7 +622,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a failed FLUSH during a drop makes a source stale',
-    seed: 111_550_069,
+    seed: 111_550_098,
     on: 'all faults and labels',
     file: 'packages/log/src/disk/leg-record.ts',
     find: ' && labelled !== true',

@@ -230,17 +230,22 @@ export class LabelFaults {
     const { hosts, network } = this.#site;
     if (hosts.some(({ isCutOff, mapper }) => isCutOff || !mapper.isOpen)) return;
     this.#count(`node ${host.nodeId} is cut off`);
-    host.isCutOff = true;
+    host.isCutOff = host.wasCutOff = true;
     for (const one of hosts) one.hasBootedApart = false;
     network?.partition([[host.nodeId]]);
   }
 
   #crash(host: LabelHost, how: string): void {
     this.#count(`node ${host.nodeId} ${how}`);
+    const hasPulled = this.#usesForgetfulDisk;
     host.crash();
     this.#site.boot(host);
     const open = this.#site.hosts.filter(({ mapper }) => mapper.isOpen);
-    this.#site.harm.hasLostPeers ||= open.length > 0 && open.every(({ isCutOff }) => isCutOff);
+    const { hosts, harm } = this.#site;
+    const isMinority = hosts.length > 2 && hosts.filter(({ mapper }) => mapper.exists).length === 1;
+    harm.hasLostPeers ||= isMinority || open.some(({ wasCutOff }) => wasCutOff);
+    // As in a power cut, no machine is left that has made those writes, or has seen the disk go.
+    if (hasPulled && open.length === 0 && excuse('lost-cache-witness')) this.#site.ledger.powerCut();
   }
 
   async #restart(hosts: readonly LabelHost[], losesState: boolean): Promise<void> {
@@ -251,6 +256,9 @@ export class LabelFaults {
       host.killDaemon(false);
       if (losesState) this.#loseState(host);
     }
+    const { harm, hosts: all, parameters } = this.#site;
+    const isServed = all.some(({ mapper, daemon }) => mapper.isOpen && daemon !== null);
+    harm.hasLostPeers ||= parameters.clustered && !isServed && all.some(({ mapper }) => !mapper.isOpen);
     for (const host of victims) await host.startDaemon();
   }
 

@@ -18,6 +18,8 @@ export class LabelHost extends Host {
   readonly diskIo: DiskIo;
   /** dmlogctl, while it runs. */
   command: DaemonProcess | null = null;
+  /** In this boot. */
+  wasCutOff = false;
   /** `remove --deferred`: the inner devices go as soon as nothing lies on them. */
   #isDeferred = false;
   #isRemoving = false;
