@@ -1,3 +1,4 @@
+import { sleep } from '@dmlog/base';
 import { Errno } from '@dmlog/protocol';
 import { awaitLegWrites, mayHoldWrite } from '../devices/earlier-writes.js';
 import type { Legs } from '../devices/opened-store.js';
@@ -24,6 +25,8 @@ interface GuardedTable extends LateAnswers {
   /** Looks for failed legs. Null: the legs are not watched. */
   readonly check: (msMax: number) => Promise<LegCheck> | null;
   readonly mayHaveFailedLeg: () => boolean;
+  /** Another table is loaded, so a suspend may have begun. It requeues the writes that the mirror would hold. */
+  readonly hasWaitingTable?: () => boolean;
   /** Called before a count is sent. */
   readonly onCount: (count: number) => void;
 }
@@ -84,8 +87,11 @@ export class CountGuard {
 
   /** The request may have overtaken the event of the failure that caused it. */
   async #checkAgain(first: LegCheck): Promise<LegCheck> {
-    const { check, writeCounters } = this.#table;
-    const mayHold = writeCounters !== undefined && (await mayHoldWrite(writeCounters, EVENT_LAG_MS));
+    const { check, writeCounters, hasWaitingTable } = this.#table;
+    const mayRequeue = hasWaitingTable?.() === true;
+    if (mayRequeue) await sleep(EVENT_LAG_MS);
+    const mayHold =
+      mayRequeue || (writeCounters !== undefined && (await mayHoldWrite(writeCounters, EVENT_LAG_MS)));
     return mayHold || first === 'late' ? ((await check(SECOND_CHECK_MS_MAX)) ?? 'done') : first;
   }
 

@@ -361,6 +361,8 @@ export class ServedLegs implements WatchedMirror {
     if (view.type === RequestType.IN_SYNC) return this.#answerForLoneLeg(effects);
     if (view.type === RequestType.GET_SYNC_COUNT) return this.syncCount.answer(view.seq, port, effects);
     if (view.type === RequestType.STATUS_INFO) return this.syncCount.wasForStatus();
+    if (view.type === RequestType.PRESUSPEND || view.type === RequestType.RESUME)
+      this.syncCount.isSuspending = view.type === RequestType.PRESUSPEND;
     if (this.failover === null || effects.reply !== ReplyKind.ACK) return;
     if (view.type === RequestType.SET_REGION_SYNC) {
       if (view.inSync()) this.copied();

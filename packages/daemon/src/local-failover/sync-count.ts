@@ -13,6 +13,7 @@ interface SyncCountInit extends LateAnswers {
   readonly wasFull: boolean;
   /** Absent: the legs' writes cannot be counted. */
   readonly writeCounters?: Legs['writeCounters'] | undefined;
+  readonly hasWaitingTable?: () => boolean;
   /** `as-is`: a forgotten failure does no harm. `short`: never full. `checked`: full if no leg has failed. */
   readonly policy: () => 'as-is' | 'short' | 'checked';
 }
@@ -26,6 +27,8 @@ export class SyncCount {
   hasReportedFull: boolean;
   /** The full counts sent, except those for `dmsetup status`. */
   fullCounts: number;
+  /** From PRESUSPEND on the kernel requeues a failed fsync, so nothing shows that it has one. */
+  isSuspending = false;
   readonly #init: SyncCountInit;
   readonly #guard: CountGuard;
   #wasLastFull = false;
@@ -43,7 +46,7 @@ export class SyncCount {
         count: () => log.summary().inSyncCount,
         awaitsFullCount: () => this.fullCounts === 0,
         check: (msMax) => letters.check(msMax),
-        mayHaveFailedLeg: () => letters.mayShowFailure,
+        mayHaveFailedLeg: () => letters.mayShowFailure || (this.isSuspending && log.state === 'live'),
         onCount: (count) => this.#record(count),
         ...init,
       },
