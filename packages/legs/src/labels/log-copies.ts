@@ -471,12 +471,13 @@ export class LogCopies {
       const hasFailedBefore = witness !== null && known === null && witnessSince > 1;
       if (hasFailedBefore && !(await this.#witnesses.canOpen(session.label, witness))) continue;
       if (!(await begin(witness))) return false;
+      // First, or two witnesses could each prove another leg complete.
+      for (const other of earlier.filter((one) => one !== witness))
+        if (!(await this.#witnesses.write(other, session.label)) && !isForced)
+          throw unwritableWitness({ ...session.label, witness: other });
       if (witness === null || (await this.#witnesses.write(witness, session.label))) break;
       if (leaves && !isForced) throw unwritableWitness(session.label);
     }
-    for (const witness of earlier)
-      if (!(await this.#witnesses.write(witness, session.label)) && !isForced)
-        throw unwritableWitness({ ...session.label, witness });
     if (leaves) await this.#propose(session.label);
     if (session.label.epoch === epoch) return this.#beginAndSettle(session, joiners, change, false);
     const label = settle(session.label);
