@@ -1,5 +1,5 @@
 import { alignedBuffer } from '@dmlog/block-device';
-import { openLegs, type SurveyedLeg } from '@dmlog/block-device/internal';
+import { canRead, openLegs, type SurveyedLeg } from '@dmlog/block-device/internal';
 import { legReadNext, type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
 import {
   type DiskLog,
@@ -101,6 +101,7 @@ export class HeldTableQueries {
     // The kernel keeps a "yes" while a write is pending, and reads a stale leg without asking again if no source works.
     if (!facts.hasGate && !holdsWrites) return (await this.#copyFromAnySource(region, this.#copies)) && true;
     if (this.#readsCurrentLeg(others)) return true;
+    if (facts.hasGate && (await this.#readsDeadLeg(region, others))) return true;
     if (facts.hasGate || !disk.hasLostState) return false;
     // The kernel asks twice for a write. After the lost daemon's "yes", a "no" sends that write to all legs without a
     // mark. So "no" is the last resort.
@@ -115,6 +116,21 @@ export class HeldTableQueries {
     if (fallbacks.length > 0 && !fallbacks.includes(false)) return true;
     // Rule: stale legs are read last. The kernel asks again if that leg fails too.
     return others[legReadNext(this.#seen) - 1] === true;
+  }
+
+  /**
+   * Whether the kernel would fail on a dead leg, and then ask again for a later one. A labelled leg is read that early
+   * only if it was complete when the table was loaded, and the table has taken no write since.
+   */
+  async #readsDeadLeg(region: number, others: readonly boolean[]): Promise<boolean> {
+    const { labelled, disk } = this.#table;
+    const place = legReadNext(this.#seen);
+    const hasLater = others.some((isCurrent, at) => isCurrent && at + 1 < place);
+    const leg = hasLater ? (await labelled?.survey().catch(() => null))?.[place] : undefined;
+    if (leg === undefined) return false;
+    const sectors = [0, leg.offsetSectors + region * disk.parameters.regionSizeSectors];
+    const reads = sectors.map((sector) => canRead(leg.deviceNumber, sector).catch(() => false));
+    return !(await Promise.all(reads)).includes(true);
   }
 
   /**

@@ -216,7 +216,7 @@ export const REMOVED_BY_HAND = [
 export const STALE_LEGS_LAST = [
   change('legs/src/read-order.ts', 'const others =', 'isComplete = () => true; const others ='),
   change('legs/src/read-order.ts', 'target > 0 &&', 'false &&'),
-  change('daemon/src/logs/held-table-queries.ts', 'legReadNext(this.#seen)', '0'),
+  change('daemon/src/logs/held-table-queries.ts', '[legReadNext(this.#seen)', '[0'),
   change('daemon/src/logs/held-table-check.ts', '&& !isInherited', '&& false'),
   change(
     'mirrors/src/operations/labelled-legs.ts',
