@@ -36,7 +36,16 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
     plugins: [
       pageForEsbuild,
       standIns(),
-      planted([MANY_BOOTS, MANY_PROCESSES, PROMPT_EVENTS, mutation ?? [], mutation?.given ?? []].flat()),
+      planted(
+        [
+          MANY_BOOTS,
+          MANY_PROCESSES,
+          PROMPT_EVENTS,
+          UNREPORTED_RESUMES,
+          mutation ?? [],
+          mutation?.given ?? [],
+        ].flat(),
+      ),
     ],
   });
   return outfile;
@@ -100,6 +109,17 @@ const PROMPT_EVENTS: Mutation = {
   find: 'port, this.#mayMissEvent',
   replace: `port, this.#mayMissEvent && require(${JSON.stringify(join(HERE, 'src/system/system.ts'))}).currentSystem()?.eventLagMsMax !== undefined`,
 };
+
+/** Two more notes in each halt would change the course of the first series' named seeds. */
+const UNREPORTED_RESUMES: readonly Mutation[] = [
+  ['follower.ts', 'this.report.resumes = true'],
+  ['leg-coordinator.ts', 'this.#resumers.update('],
+].map(([file, find = '']) => ({
+  name: 'unreported resumes',
+  file: `packages/daemon/src/cluster/legs/${file}`,
+  find,
+  replace: `if (require(${JSON.stringify(join(HERE, 'src/excuses.ts'))}).playsLaterSeries()) ${find}`,
+}));
 
 function standIns(): Plugin {
   return {

@@ -3,7 +3,7 @@
  * happens without an excuse.
  */
 
-import { isHarsh } from './families.js';
+import { isHarsh, isLaterSeries } from './families.js';
 
 /** No mirror can do better, or no mirror with a userspace log. */
 const FORCED = {
@@ -66,14 +66,16 @@ export const kindOf = (name: Excuse): string =>
   name in FORCED ? 'forced' : name in OPEN ? 'open' : 'retired';
 
 /** A thread plays one run at a time. */
-let run = { withheld: [] as readonly Excuse[], used: new Set<Excuse>() };
+let run = { seed: 0, withheld: [] as readonly Excuse[], used: new Set<Excuse>() };
 
 /** Returns the set that collects the excuses of the run that begins now. */
 export function beginExcuses(seed: number, withheld: readonly Excuse[]): ReadonlySet<Excuse> {
   const retired = isHarsh(seed) ? EXCUSES.filter((name) => name in RETIRED) : [];
-  run = { withheld: [...withheld, ...retired], used: new Set() };
+  run = { seed, withheld: [...withheld, ...retired], used: new Set() };
   return run.used;
 }
+
+export const playsLaterSeries = (): boolean => isLaterSeries(run.seed);
 
 /** Call it last in a condition, when all else calls for the excuse. False: this run is played without it. */
 export function excuse(name: Excuse): boolean {

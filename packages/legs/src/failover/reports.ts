@@ -40,6 +40,8 @@ const Report = z.object({
   suspended: z.string().nullable().optional(),
   /** The last halt for which it has also tested the legs. */
   halted: z.string().nullable(),
+  /** clusterd is ending a halt. Its `dmsetup resume` would outlive it, and the group would not hear of that. */
+  resumes: z.boolean().optional(),
   /** Why clusterd leaves this node's table alone. */
   foreign: z.string().nullable(),
   /** The operator's pending change request. The name of this field is part of the messages between nodes. */

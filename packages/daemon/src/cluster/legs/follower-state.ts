@@ -15,6 +15,8 @@ const Kept = z.object({
   isHalted: z.boolean(),
   /** clusterd's suspend is under way. It outlives the daemon, and may wait behind a resume. */
   isSuspending: z.boolean().default(false),
+  /** The nodes that could end a halt while no daemon runs here. See `Resumers`. */
+  haltedPeers: z.array(z.number()).default([]),
   /** See {@link Failures}. A leg reports lost writes only once. */
   failed: z.array(z.string()).default([]),
   pulled: z.array(z.string()).default([]),
@@ -41,6 +43,10 @@ export class FollowerState {
 
   get isHalted(): boolean {
     return this.#kept.isHalted;
+  }
+
+  get haltedPeers(): readonly number[] {
+    return this.#kept.haltedPeers;
   }
 
   get failures(): Failures {

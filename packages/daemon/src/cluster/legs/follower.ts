@@ -356,6 +356,13 @@ export class LegFollower {
     const isDropDue = off === null && obstacle?.isLasting !== true;
     const failed = isDropDue ? dueToDrop(legs, [...reports, this.report]) : [];
     if (failed.length > 0) return this.#awaitDrop(table, failed, obstacle);
+    // The load gives this report time to reach the group.
+    if (this.state.isHalted) this.report.resumes = true;
+    await this.#load(table, legs).finally(() => delete this.report.resumes);
+  }
+
+  async #load(table: SeenTable, legs: MirrorLegs): Promise<void> {
+    const { table: own } = this.#init;
     this.#init.onChange();
     await own.load(table, legs);
     this.state.isSuspending = false;

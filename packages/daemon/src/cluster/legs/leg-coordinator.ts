@@ -32,6 +32,7 @@ import { joinRefusalOf, LegNotes } from './leg-notes.js';
 import type { MirrorLength } from './mirror-length.js';
 import type { NodeDevices } from './node-devices.js';
 import { LACKS_HANDLE_ERRORS, OwnTable, type TablePlace } from './own-table.js';
+import { Resumers } from './resumers.js';
 import { restrictWrites } from './write-limits.js';
 
 const HOLD = 'legs';
@@ -76,6 +77,7 @@ export class LegCoordinator {
   readonly #table: OwnTable;
   readonly #follower: LegFollower;
   readonly #notes: LegNotes;
+  readonly #resumers: Resumers;
   readonly #tasks = new TaskRunner<Task>({
     wake: () => this.#wake(),
     onError: (error, isNew) =>
@@ -106,6 +108,7 @@ export class LegCoordinator {
     };
     const peerReports = () => this.#peerReports;
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange, peerReports });
+    this.#resumers = new Resumers(host.replica, this.#follower.state);
     this.growth = new Growth({
       ...init,
       table: this.#table,
@@ -442,6 +445,7 @@ export class LegCoordinator {
   #receiveNotes(): Directive | null {
     const { hasNew } = this.#notes;
     this.#notes.receive();
+    this.#resumers.update(this.reports);
     // A starting node may have to found the log without the daemon that has reported a failure.
     const isStarting =
       this.#init.host.replica.mirror === 'resuming' && this.#follower.state.followed === null;
@@ -473,6 +477,7 @@ export class LegCoordinator {
       reports: this.reports,
       ownReport: this.#follower.report,
       absentReports: this.#notes.absentReports,
+      absentResumers: this.#resumers.absent,
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
       isInSync: this.isInSync,
