@@ -465,6 +465,14 @@ const STORY_SEEDS = [
   511_571_005,
   // The daemon misses a DTR, and the next table is held for the witness. Both sources stay complete.
   111_550_069,
+  // A leg loses its cache in an fsync during a suspend, and its event comes late.
+  811_422_287, 811_422_735,
+  // The witness changes while a leg leaves, and the disks move. Only one leg can start alone.
+  807_702_927,
+  // The last leg fails before its table begins, and then the first. The second serves the reads.
+  807_551_661,
+  // A daemon dies as it ends a halt. Then the first leg fails, also while the other daemon restarts.
+  108_590_074, 108_590_125,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

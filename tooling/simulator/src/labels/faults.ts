@@ -3,7 +3,7 @@ import { drawFounderFault } from '../dead-legs/founder-faults.js';
 import { drawLoneLegFault, loneLegOf } from '../dead-legs/lone-leg-faults.js';
 import { drawTargetFault, rebuildTargetOf } from '../dead-legs/target-faults.js';
 import { excuse } from '../excuses.js';
-import { drawAbsentNodeFault } from './absent-node-faults.js';
+import { drawAbsentNodeFault, isResuming } from './absent-node-faults.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
@@ -129,6 +129,8 @@ export class LabelFaults {
         return;
       case 'stopDaemon':
         return this.#stopDaemons([host]);
+      case 'stopResumer':
+        return this.#stopDaemons(hosts.filter(isResuming).slice(0, 1));
       case 'startPeers':
         return this.startPeers();
       case 'failLoneLeg':

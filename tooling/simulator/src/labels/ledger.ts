@@ -77,6 +77,12 @@ export class LabelLedger extends Ledger {
     return this.members.every((disk) => this.#wasLeftBehind(disk));
   }
 
+  /** All copies of the log call only dead legs complete. */
+  get areSourcesDead(): boolean {
+    const { members } = this;
+    return members.every((copy) => !members.some((disk) => callsComplete(copy, disk)));
+  }
+
   /** A witness has an epoch that only dead legs have got. A leg that was left behind may have reused its number. */
   get isWitnessAhead(): boolean {
     const labels = this.members.flatMap(({ label }) => label ?? []);

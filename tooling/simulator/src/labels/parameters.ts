@@ -52,6 +52,7 @@ export type LabelFault =
   | 'failSources'
   | 'failUnderRead'
   | 'stopDaemon'
+  | 'stopResumer'
   | 'startPeers'
   | 'crashOthers'
   | 'failLoneLeg'
@@ -86,6 +87,8 @@ export interface LabelParameters extends LegParameters {
   readonly staleLegCause?: 'cutPath' | 'stopPeers';
   /** See `drawAbsentNodeFault`. */
   readonly rebuildsWithoutNodes?: boolean;
+  /** The absent node loses its daemon at the end of a halt. */
+  readonly stopsResumers?: boolean;
   /** See `drawLateFailure`. */
   readonly failsSourcesLate?: boolean;
 }
@@ -122,7 +125,9 @@ const failsWitnesses = (seed: number): boolean => isInBand(seed, 550_000, 570_00
 const exposesStaleLegs = (seed: number): boolean => isInBand(seed, 570_000, 580_000);
 const stopsPeers = (seed: number): boolean => isInBand(seed, 575_000, 580_000);
 
-const rebuildsWithoutNodes = (seed: number): boolean => isInBand(seed, 580_000, 585_000);
+const stopsResumers = (seed: number): boolean => isLaterSeries(seed) && isInBand(seed, 590_000, 595_000);
+const rebuildsWithoutNodes = (seed: number): boolean =>
+  stopsResumers(seed) || isInBand(seed, 580_000, 585_000);
 
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
@@ -213,7 +218,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     ...(clustered &&
       rebuildsWithoutNodes(seed) && {
         ...{ legCount: 3, resyncRateMax: 8192, load: 0.1, rebuildsWithoutNodes: true },
-        ...{ faultRate: 0.0001, aimedFaultRate: 0 },
+        ...{ faultRate: 0.0001, aimedFaultRate: 0, stopsResumers: stopsResumers(seed) },
         // Direct reads ask no daemon.
         ...(seed % 3 > 0 && { directNodeIds: [], hotNodeIds: [], waitsForHeat: false }),
       }),

@@ -371,7 +371,8 @@ export class LabelWorld implements FaultSite {
       await this.#reach(() => this.#badSectors.left, false);
     }
     this.#badSectors.repair();
-    const isUnproven = this.parameters.witness === 'none' && this.legs.some((leg) => !leg.worksForAll);
+    const lacksWitness = this.parameters.witness === 'none' || harm.isWitnessHarmed;
+    const isUnproven = lacksWitness && this.legs.some((leg) => !leg.worksForAll);
     if (harm.hasLostPeers && isUnproven && excuse('no-witness'))
       for (const disk of harm.sound) harm.hit(disk);
     if (harm.sound.length > 0 && !harm.isWitnessHarmed) await this.#reach(waiting, false);
@@ -429,6 +430,7 @@ export class LabelWorld implements FaultSite {
     // The last complete leg is dead or was pulled, or the last copy of the log is: only a new start helps.
     const lacksSource =
       ledger.isLastCopyDead ||
+      (harm.needsWord && ledger.areSourcesDead) ||
       ledger.isWitnessAhead ||
       ledger.isGroupAhead ||
       this.hosts.every(isHaltedForDeadLeg) ||
