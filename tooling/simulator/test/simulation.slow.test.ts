@@ -473,6 +473,8 @@ const STORY_SEEDS = [
   807_551_661,
   // A daemon dies as it ends a halt. Then the first leg fails, also while the other daemon restarts.
   108_590_074, 108_590_125,
+  // The pair splits while such a node's next daemon joins.
+  1_008_590_921,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -87,6 +87,8 @@ export class LegFollower {
     this.#init = init;
     this.state = new FollowerState(init.kept);
     this.reporter = new LegReporter(this.state, init.table.legs, init.onChange);
+    // The previous daemon may have died during its resume.
+    this.#reportResume();
   }
 
   get report(): Report {
@@ -109,6 +111,7 @@ export class LegFollower {
     if (this.state.isSuspending && mirror !== 'suspended' && !this.state.isHalted)
       this.state.save({ isHalted: true });
     controls.joinsSuspended = this.state.isHalted;
+    if (!this.state.isHalted) delete this.report.resumes;
   }
 
   /** A table is in use, and nothing is known of its legs. The group may have changed them since. */
@@ -317,6 +320,7 @@ export class LegFollower {
       this.state.isSuspending = false;
     });
     this.admitted = null;
+    delete this.report.resumes;
     this.#keep(this.state.followed, this.state.isHalted);
     // The suspend has stopped the direct reads, unless its request found no daemon.
     await this.#init.stopDirectReads?.();
@@ -357,8 +361,12 @@ export class LegFollower {
     const failed = isDropDue ? dueToDrop(legs, [...reports, this.report]) : [];
     if (failed.length > 0) return this.#awaitDrop(table, failed, obstacle);
     // The load gives this report time to reach the group.
-    if (this.state.isHalted) this.report.resumes = true;
+    this.#reportResume();
     await this.#load(table, legs).finally(() => delete this.report.resumes);
+  }
+
+  #reportResume(): void {
+    if (this.state.isHalted) this.report.resumes = true;
   }
 
   async #load(table: SeenTable, legs: MirrorLegs): Promise<void> {
@@ -403,6 +411,7 @@ export class LegFollower {
   }
 
   #staySuspended(table: SeenTable, why: string, message: string | null): void {
+    delete this.report.resumes;
     this.explainWait(why, message, nameOf(table));
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     retireTable(this.#init.host.replica);
