@@ -466,7 +466,7 @@ const STORY_SEEDS = [
   // The daemon misses a DTR, and the next table is held for the witness. Both sources stay complete.
   111_550_069,
   // A leg loses its cache in an fsync during a suspend, and its event comes late.
-  811_422_287, 811_422_735,
+  811_422_287, 811_422_735, 1_108_401_248,
   // The witness changes while a leg leaves, and the disks move. Only one leg can start alone.
   807_702_927,
   // The last leg fails before its table begins, and then the first. The second serves the reads.

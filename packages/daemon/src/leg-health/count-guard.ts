@@ -25,8 +25,8 @@ interface GuardedTable extends LateAnswers {
   /** Looks for failed legs. Null: the legs are not watched. */
   readonly check: (msMax: number) => Promise<LegCheck> | null;
   readonly mayHaveFailedLeg: () => boolean;
-  /** Another table is loaded, so a suspend may have begun. It requeues the writes that the mirror would hold. */
-  readonly hasWaitingTable?: () => boolean;
+  /** A suspend requeues the writes that the mirror would hold, even before its PRESUSPEND arrives. */
+  readonly mayBeSuspending?: (() => boolean) | undefined;
   /** Called before a count is sent. */
   readonly onCount: (count: number) => void;
 }
@@ -87,8 +87,8 @@ export class CountGuard {
 
   /** The request may have overtaken the event of the failure that caused it. */
   async #checkAgain(first: LegCheck): Promise<LegCheck> {
-    const { check, writeCounters, hasWaitingTable } = this.#table;
-    const mayRequeue = hasWaitingTable?.() === true;
+    const { check, writeCounters, mayBeSuspending } = this.#table;
+    const mayRequeue = mayBeSuspending?.() === true;
     if (mayRequeue) await sleep(EVENT_LAG_MS);
     const mayHold =
       mayRequeue || (writeCounters !== undefined && (await mayHoldWrite(writeCounters, EVENT_LAG_MS)));

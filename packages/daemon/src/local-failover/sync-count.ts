@@ -47,6 +47,7 @@ export class SyncCount {
         awaitsFullCount: () => this.fullCounts === 0,
         check: (msMax) => letters.check(msMax),
         mayHaveFailedLeg: () => letters.mayShowFailure || (this.isSuspending && log.state === 'live'),
+        mayBeSuspending: init.hasWaitingTable,
         onCount: (count) => this.#record(count),
         ...init,
       },

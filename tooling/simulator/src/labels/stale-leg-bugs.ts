@@ -173,7 +173,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 811_422_287,
     on: 'all faults and labels',
     file: 'packages/daemon/src/leg-health/count-guard.ts',
-    find: 'hasWaitingTable?.() === true',
+    find: 'mayBeSuspending?.() === true',
     replace: 'false',
     given: change('daemon/src/local-failover/sync-count.ts', 'this.isSuspending &&', 'false &&'),
   },

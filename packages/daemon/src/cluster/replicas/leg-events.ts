@@ -66,9 +66,9 @@ export class LegEvents {
     });
   }
 
-  /** The count is one short from a failure until the next table. */
+  /** The count is one short from a failure or a suspend until the next table. */
   #openCountGuard(answers: LateAnswers): CountGuard {
-    const { log, legs } = this.#init;
+    const { log, legs, host } = this.#init;
     const { regionCount } = log.parameters;
     return new CountGuard(
       {
@@ -78,7 +78,8 @@ export class LegEvents {
         count: () => (log.hasFullCount ? regionCount : null),
         awaitsFullCount: () => isSyncEventDue(log.daemonValues),
         check: (msMax) => this.#check(msMax),
-        mayHaveFailedLeg: () => log.replica.mayHaveLostWrites,
+        mayHaveFailedLeg: () => log.replica.mayHaveLostWrites || log.replica.copies.isSuspending,
+        mayBeSuspending: () => host.coordinator?.isHalted === true,
         onCount: (count) => {
           if (count === regionCount) log.tellCount();
         },
