@@ -475,6 +475,8 @@ const STORY_SEEDS = [
   108_590_074, 108_590_125,
   // The pair splits while such a node's next daemon joins.
   1_008_590_921,
+  // A leg is pulled during the search for its bad sectors. Unused regions stay unwritten.
+  1_212_540_552,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -209,4 +209,12 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     find: 'new Set(kept.haltedPeers)',
     replace: 'new Set()',
   },
+  {
+    name: 'a cluster repairs the sectors of a leg that it has dropped',
+    seed: 1_212_540_552,
+    on: 'all faults and shared labels',
+    file: 'packages/daemon/src/cluster/legs/shared-reads.ts',
+    find: 'refusal === null && !this.#isUsed(leg)',
+    replace: 'false',
+  },
 ];

@@ -58,15 +58,19 @@ export class SharedReads implements DirectReads {
     const runs = copied
       .map((block) => regionsOf(block, replica))
       .map(([from, to]) => [from, to - 1] as const);
-    const obstacle =
-      (await changeSharedLegs(coordinator, { first: source.deviceNumber, loseWrites: false })) ??
-      (await copySharedRegions(this.#host, source.deviceNumber, runs));
+    const refusal = await changeSharedLegs(coordinator, { first: source.deviceNumber, loseWrites: false });
+    // A leg that dies during the search fails all later blocks. Their copy would make unused regions count as written.
+    if (refusal === null && !this.#isUsed(leg)) return [];
+    const obstacle = refusal ?? (await copySharedRegions(this.#host, source.deviceNumber, runs));
     if (obstacle !== null) throw new Error(obstacle);
     await waitUntil(() => this.#isInSync || isStopped(), COPIED_MS_MAX, POLL_MS.peer);
-    const { devices = [], inTable = 0 } = coordinator.recorded ?? {};
     // A leg that was dropped meanwhile has got nothing.
-    const isUsed = devices.slice(0, inTable).some(({ deviceNumber }) => deviceNumber === leg.deviceNumber);
-    return this.#isInSync && isUsed ? copied : [];
+    return this.#isInSync && this.#isUsed(leg) ? copied : [];
+  }
+
+  #isUsed(leg: Rewrite['leg']): boolean {
+    const { devices = [], inTable = 0 } = this.#host.coordinator?.recorded ?? {};
+    return devices.slice(0, inTable).some(({ deviceNumber }) => deviceNumber === leg.deviceNumber);
   }
 
   dropLeg(deviceNumber: string): void {
