@@ -87,10 +87,9 @@ describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
       expect((await machine.run(readOf('m'))).stdout).toBe(`${BLOCK}`);
       await rig.kill('a');
       await rig.kill('b');
-      const read = await machine.start(`${readOf('m')} of=/dev/null`);
-      await vi.waitFor(() => machine.run('dmsetup status --noflush | grep -E " RA?R "'), SLOW);
+      // A read of the target would wait for its resume.
+      expect((await machine.run(readOf('m'), { check: false })).stderr).toContain('Input/output error');
       await machine.run('dmsetup resume c');
-      expect(await read.exited).toBe(1);
     });
     await machine.powerCut();
   });
