@@ -82,6 +82,9 @@ export class FailedLegs implements MirrorFailures {
   /** The leg has failed a write that the kernel does not show, or has lost its copy of the log. */
   add(deviceNumber: string): void {
     const { mirror, disk } = this.#init;
+    // A log whose suspend found no daemon hears of the legs of the next table. Its doubt would make good legs stale.
+    const table = mirror.recorded?.devices.slice(0, mirror.recorded.inTable);
+    if (table?.some((leg) => leg.deviceNumber === deviceNumber) === false) return;
     this.#failures = withFailure(this.#failures, { ids: [deviceNumber], isOfReads: false }, [], null);
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
     if (mirror.labelled !== undefined) disk?.distrust(0, 0);
