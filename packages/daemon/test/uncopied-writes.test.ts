@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { UncopiedWrites } from '../src/cluster/resync/uncopied-writes.js';
+import { UncopiedWrites } from '../src/resync/uncopied-writes.js';
 
 const QUERY = { seq: 1, port: 0, region: 3, isWrite: true };
 
@@ -22,4 +22,13 @@ it('lets a write pass only once a suspend has blocked and ended all reads', asyn
     expect(write(true, 1600)).toBe(step);
   }
   expect(write(false, 2000)).toBe('requeue');
+});
+
+it('does not take the wait for a lost reply for an idle worker', () => {
+  const writes = new UncopiedWrites({ hasReads: async () => false, repeat: vi.fn() });
+  const steps = [0, 15_000, 15_400].map((nowMs) => {
+    writes.observe(true, nowMs);
+    return writes.decide(QUERY, true, nowMs);
+  });
+  expect(steps).toEqual(['requeue', 'requeue', 'later']);
 });

@@ -48,6 +48,49 @@ async function beginRebuild(kind: Kind, prepare = 'true', bareFlags = '') {
   return { rig, machine: rig.machine, legsWithBlockAt };
 }
 
+/** Starts the mirror in the middle of its rebuild. Its reads go through the mirror until `/run/indirect` is removed. */
+async function startIndirect(kind: Kind) {
+  const rebuild = await beginRebuild(kind, 'true', '--direct-reads --save');
+  const { rig, machine } = rebuild;
+  await rig.ctl('down m');
+  await rig.daemon.stop('SIGTERM');
+  const real = (await machine.run('command -v dmsetup')).stdout.trim();
+  await machine.run(
+    `cd /run; echo resyncRateMax = ${RATE} >slow.toml; touch indirect; mkdir slow; cat >slow/dmsetup; chmod +x slow/dmsetup`,
+    {
+      input: `#!/bin/sh\ncase "$*" in suspend*reads) while [ -e /run/indirect ]; do sleep 0.1; done;; esac\nexec ${real} "$@"\n`,
+    },
+  );
+  const env = { PATH: `/run/slow:${(await machine.run('echo $PATH')).stdout.trim()}` };
+  rig.daemon = await startSingled(machine, { args: ['--config', '/run/slow.toml'], env });
+  await rig.ctl('up m');
+  return rebuild;
+}
+
+describe.for(KINDS)('a %s mirror starts in a rebuild', (kind) => {
+  it('its first write waits until reads are direct, and reads go on', async () => {
+    const { machine, legsWithBlockAt } = await startIndirect(kind);
+    await withoutReloads(machine, async () => {
+      const write = await machine.start(`sh -c '${writeAt(UNCOPIED)}'`);
+      await vi.waitFor(() => machine.run("grep ' 1$' /sys/block/dm-*/inflight"), SLOW);
+      // The worker has seen the write before the second read.
+      await machine.run(`${readOf('m')} of=/dev/null && ${readOf('m')} of=/dev/null`);
+      expect(legsWithBlockAt(UNCOPIED)).toEqual([]);
+      await machine.run('rm /run/indirect');
+      expect(await write.exited).toBe(0);
+    });
+    expect(legsWithBlockAt(UNCOPIED)).toEqual(['a', 'b', 'c']);
+    await machine.powerCut();
+  });
+
+  it('a reload lets that write pass if reads do not become direct', async () => {
+    const { machine, legsWithBlockAt } = await startIndirect(kind);
+    await machine.run(writeAt(UNCOPIED));
+    expect(legsWithBlockAt(UNCOPIED)).toEqual(['a', 'b', 'c']);
+    await machine.powerCut();
+  });
+});
+
 describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
   it('both sources are complete after the drop, and the first may die', async () => {
     const { rig, machine, legsWithBlockAt } = await beginRebuild(kind);

@@ -477,6 +477,11 @@ const STORY_SEEDS = [
   1_008_590_921,
   // A leg is pulled during the search for its bad sectors. Unused regions stay unwritten.
   1_212_540_552,
+  // A target fails before reads are direct: after a reload, a restart, a hand-over, and while hot extents cool.
+  2_007_510_204,
+  2_007_510_071, 2_011_510_217, 2_011_510_322,
+  // No daemon sees the suspend before a leg returns, and that leg fails again. Both sources stay complete.
+  2_011_510_223,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

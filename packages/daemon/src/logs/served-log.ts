@@ -283,7 +283,7 @@ export class ServedLog implements Served, IoTable {
     return (
       this.log.state === 'live' &&
       (this.log.summary().needsTable === 'reconnected' ||
-        this.copier?.needsTable === true ||
+        this.#resync?.needsTable === true ||
         this.#guards.retry?.needsTable === true ||
         this.hot?.needsTable === true)
     );
@@ -357,6 +357,7 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
+    if (this.#resync?.gate?.takes(view, port, effects) === true) return;
     if (this.#guards.takes(view, port, effects)) return;
     if (this.#imageStart?.defers(view, port) === true) return effects.later();
     if (this.#resync?.catchUp?.defers(view, port) === true) return effects.later();

@@ -5,6 +5,7 @@ import { innerUuid, loadTable, resumeCommand, suspendCommand } from '@dmlog/devi
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
+import { EarlyCooling } from '../hot-extents/early-cooling.js';
 import { HotPath, type HotPathInit } from '../hot-extents/hot-path.js';
 import type { LateReply, Served } from '../requests/served.js';
 import { type RuntimeState, sharedRecord } from '../state/runtime-state.js';
@@ -45,6 +46,7 @@ export class ReadPath {
   readonly #keys: { readonly uuid: string }[];
   readonly #repairs: Repairs;
   readonly #hot: HotPath;
+  readonly #cooling = new EarlyCooling();
   /** As of the last poll, or of the command under way. Only this class makes a path direct. */
   #path: WantedPath['path'] | 'unknown' = 'unknown';
   #wanted: WantedPath = CLOSED;
@@ -129,6 +131,7 @@ export class ReadPath {
       return true;
     }
     this.#hot.countMarks(view);
+    if (type === RequestType.PRESUSPEND) return this.#coolsFirst(served, this.#again(view.seq, port));
     if (type !== RequestType.POSTSUSPEND && type !== RequestType.RESUME) return false;
     this.#repairs.collectUnread(served);
     const { state } = served.log;
@@ -145,6 +148,7 @@ export class ReadPath {
     if (type === RequestType.RESUME) {
       // The repetition of a suspend may have been lost.
       if (isChange) this.#changing.clear();
+      this.#cooling.isWanted = false;
       this.#eagerPolls = EAGER_POLLS;
       this.#refused = null;
       this.#outer = 'due';
@@ -177,6 +181,18 @@ export class ReadPath {
     return this.#init.tables().filter(({ log }) => log.state === 'live');
   }
 
+  get #canCool(): boolean {
+    return this.isDirect && !this.#hot.state.isCold;
+  }
+
+  #coolsFirst({ shared }: Served, again: () => void): boolean {
+    const isReload =
+      shared === undefined && this.#init.tables().some(({ log }) => log.state === 'constructed');
+    if (!isReload || !this.#cooling.defers(this.#canCool, again, performance.now())) return false;
+    this.#pollNow();
+    return true;
+  }
+
   #again(seq: number, port: number): () => void {
     return () => void (this.#isClosed || this.#init.reply(seq, port, Errno.EAGAIN));
   }
@@ -200,6 +216,7 @@ export class ReadPath {
     const poll = async (): Promise<void> => {
       this.#timer = null;
       const nextMs = await this.#poll().catch((error: unknown) => this.#failed(error));
+      this.#cooling.check(this.#canCool, performance.now());
       if (!this.#isClosed) this.#pollIn(nextMs);
     };
     this.#timer = setTimeout(poll, ms).unref();
@@ -252,6 +269,7 @@ export class ReadPath {
   #hotObstacle(writes: InspectedDevice | null): string | null {
     const wanted = this.#wanted;
     if (wanted.path !== 'direct') return wanted.path === 'indirect' ? wanted.why : 'its table is changing';
+    if (this.#cooling.isWanted) return 'its table is changing';
     if (wanted.legs.length < legsIn(writes?.lines[0] ?? '').length) return 'a leg is not complete';
     return this.#repairs.legs.length > 0 ? 'bad sectors are being repaired' : null;
   }

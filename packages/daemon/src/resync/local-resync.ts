@@ -18,8 +18,8 @@ import {
   type RecordedLeg,
   readImageRecord,
 } from '@dmlog/log';
-import { type ImageSubject, isComplete, judgeRecord } from '@dmlog/log/internal';
-import { endsEarlierIo } from '../devices/earlier-writes.js';
+import { type ImageSubject, isComplete, isCopying, judgeRecord } from '@dmlog/log/internal';
+import { endsEarlierIo, hasReadsInFlight } from '../devices/earlier-writes.js';
 import { mayWriteLegs } from '../devices/live-mirror.js';
 import type { Legs } from '../devices/opened-store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
@@ -30,6 +30,7 @@ import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
 import type { OnDemandInit } from './on-demand-rebuild.js';
 import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
+import { RebuildGate } from './rebuild-gate.js';
 import { SourceCatchUp } from './source-catch-up.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
@@ -50,6 +51,8 @@ export interface LocalResyncInit
 /** Gives the log of one machine's mirror a {@link Copier}, and plans its work when the table begins. */
 export class LocalResync {
   readonly copier: Copier;
+  /** Null without direct reads. */
+  readonly gate: RebuildGate | null;
   /** Null until the kernel may write the first of several sources alone. */
   catchUp: SourceCatchUp | null = null;
   readonly #log: CoreLog;
@@ -95,6 +98,35 @@ export class LocalResync {
         wakeMirror(init.uuid, deviceNumbers(), region * log.parameters.regionSizeSectors, isNeeded),
       ...init,
     });
+    this.gate = log.parameters.directReads === true ? this.#openGate(deviceNumbers) : null;
+  }
+
+  #openGate(legs: () => readonly string[]): RebuildGate {
+    const { uuid, areReadsDirect } = this.#init;
+    return new RebuildGate({
+      isShut: () => this.#log.state === 'live' && !areReadsDirect(uuid) && this.#mayWriteUncopied,
+      hasReads: () => hasReadsInFlight(this.#init.mirror.logDevice ?? legs()[0] ?? ''),
+      ...this.#init,
+    });
+  }
+
+  /**
+   * Whether the kernel may come to hear "in sync" for a region that a stale leg lacks. In any labelled rebuild it may
+   * once the table is held, as after a lost state.
+   */
+  get #mayWriteUncopied(): boolean {
+    const { labelled, failover, facts, recorded, isInSync } = this.#init.mirror;
+    if (this.copier.rebuildsFromSeveral) return true;
+    if (labelled === undefined || failover === null) return false;
+    return facts.hasWrongFirst ? facts.mayReadStale : !isInSync && recorded !== null && isCopying(recorded);
+  }
+
+  /** Whether the resync needs a reload. After a failure the failover chooses the next table. */
+  get needsTable(): boolean {
+    const { copier, gate } = this;
+    const { facts, mayHaveFailedLeg } = this.#init.mirror;
+    const hasFailed = copier.sourceCount === 0 && (facts.hasWrongFirst || mayHaveFailedLeg);
+    return copier.needsTable || (!hasFailed && gate?.needsTable === true);
   }
 
   /**

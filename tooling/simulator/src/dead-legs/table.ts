@@ -26,8 +26,6 @@ export class Table implements TableLegs, LegIo {
   /** A disk has failed while this table was live. The daemon may drop it even after its repair. */
   hasSeenFault = false;
   hasAcknowledgedWrite = false;
-  /** Reads have gone to legs directly while this table was live. */
-  wasBypassed = false;
   readonly #site: Site;
   readonly #nodeId: number;
   readonly #transfers: Transfer[];

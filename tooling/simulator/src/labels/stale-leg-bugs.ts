@@ -109,6 +109,24 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
+    ...change('daemon/src/resync/rebuild-gate.ts', 'this.#init.isShut() ?', 'false ?'),
+    name: 'uncopied write: it passes before local reads are direct',
+    seed: 2_007_510_204,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/resync/rebuild-gate.ts', 'this.#init.onTableNeeded();', ''),
+    name: 'uncopied write: it waits for direct reads, which wait for it',
+    seed: 2_011_510_322,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/local-failover/failed-legs.ts', '=== false) return;', '=== null) return;'),
+    name: 'a log that has missed its suspend doubts its legs for a leg of the next table',
+    seed: 2_011_510_223,
+    on: 'all faults and labels',
+  },
+  {
     ...change('daemon/src/cluster/resync/shared-copier.ts', 'this.#rebuildThatMisses(query.region)', 'null'),
     name: 'uncopied write: a cluster lets it pass beside reads',
     seed: 208_510_020,
@@ -140,7 +158,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: 'uncopied write: it passes before the suspend has blocked reads',
     seed: 512_511_074,
     on: 'all faults and shared labels',
-    file: 'packages/daemon/src/cluster/resync/uncopied-writes.ts',
+    file: 'packages/daemon/src/resync/uncopied-writes.ts',
     find: '(this.#takesReads && !wasIdle)',
     replace: 'false',
   },

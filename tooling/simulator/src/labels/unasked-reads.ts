@@ -9,7 +9,6 @@ export function checkUnaskedReads({ nodeId, kernel, mapper }: Host): void {
   const { live } = kernel;
   const { table, reads, site } = mapper;
   if (live === null || table === null || live.inSync || !mapper.isOpen) return;
-  table.wasBypassed ||= reads !== null && reads.readable.length > 0;
   const takesReads = !kernel.suspended && (reads?.isIndirect ?? true);
   if (!takesReads) return;
   const paths = table.paths.filter((_, place) => live.letters[place] === 'A');
@@ -17,7 +16,7 @@ export function checkUnaskedReads({ nodeId, kernel, mapper }: Host): void {
     for (const region of live.hash.regions.keys())
       if (live.opinion(region) === true) site.ledger.checkReadPath(nodeId, paths, region);
   } catch (error) {
-    const isKnown = !site.parameters.clustered && !table.wasBypassed && table.hasSeenFault;
-    if (!isKnown || !excuse('unasked-read')) throw error;
+    const isForced = !site.parameters.clustered && reads === null && table.hasSeenFault;
+    if (!isForced || !excuse('unasked-read')) throw error;
   }
 }

@@ -231,3 +231,10 @@ export const STALE_LEGS_LAST = [
   ),
   change('tooling/simulator/src/kernel/mirror.ts', 'return this.legs.readsAny', 'return true'),
 ];
+
+/** A local rebuild takes writes before its reads are direct. */
+export const UNGATED_REBUILDS = [
+  change('daemon/src/resync/rebuild-gate.ts', 'this.#init.isShut() ?', 'false ?'),
+  change('daemon/src/hot-extents/early-cooling.ts', '|| !canCool', '|| true'),
+  change('tooling/simulator/src/labels/unasked-reads.ts', 'reads === null &&', ''),
+];

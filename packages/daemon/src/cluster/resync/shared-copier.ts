@@ -12,13 +12,13 @@ import type { CopyLimits } from '../../resync/copy-limits.js';
 import { CopyReport } from '../../resync/copy-report.js';
 import type { LostBlocks } from '../../resync/lost-blocks.js';
 import { BACKGROUND_RUNS, type OpenLegs, type Run, RunningCopies } from '../../resync/running-copies.js';
+import { UncopiedWrites, type WriteQuery } from '../../resync/uncopied-writes.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { CopyClaims } from './copy-claims.js';
 import { HeldQueries, type Query, type Wait } from './held-queries.js';
 import type { IdleKernel } from './idle-kernel.js';
 import { TableLegs } from './table-legs.js';
 import { UncopiedReads } from './uncopied-reads.js';
-import { UncopiedWrites } from './uncopied-writes.js';
 
 interface CopierHost {
   readonly uuid: string;
@@ -96,7 +96,7 @@ export class SharedCopier implements ServedCopier {
       announce: () => copies.announce(),
       reply: (seq, port, errno) => host.io.whenServing(() => init.reply(seq, port, errno)),
     });
-    const repeat = ({ seq, port }: Query): void =>
+    const repeat = ({ seq, port }: WriteQuery): void =>
       host.io.whenServing(() => init.reply(seq, port, Errno.EAGAIN));
     this.#reads = new UncopiedReads({
       readLetters: legHealthReader(init.coordinator.devices.ask, host.uuid),

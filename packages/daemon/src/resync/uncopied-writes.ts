@@ -1,18 +1,24 @@
-import type { Query } from './held-queries.js';
-
 /** A worker that has only requeued writes sleeps for 200 ms (dm-raid1.c, delayed_wake). */
 const IDLE_MS_MIN = 100;
+/** A longer pause may be the kernel's wait for a lost reply, which takes 15 s. */
+const IDLE_MS_MAX = 10_000;
+
+/** An IS_REMOTE_RECOVERING request. */
+export interface WriteQuery {
+  readonly seq: number;
+  readonly port: number;
+}
 
 interface UncopiedWritesInit {
   /** Whether a read is in the mirror. Never rejects. */
   readonly hasReads: () => Promise<boolean>;
   /** Has the kernel ask again. */
-  readonly repeat: (query: Query) => void;
+  readonly repeat: (query: WriteQuery) => void;
 }
 
 /**
- * Puts off the writes to regions that the failed target of a rebuild may lack (rule: no read beside an uncopied write).
- * The suspend for the drop waits for them, so they pass once it has ended all reads.
+ * Puts off the writes to regions that the target of a rebuild may lack (rule: no read beside an uncopied write). A
+ * suspend waits for them, so they pass once it has ended all reads.
  */
 export class UncopiedWrites {
   readonly #init: UncopiedWritesInit;
@@ -29,13 +35,14 @@ export class UncopiedWrites {
 
   /** Call it for each query of the worker, before {@link decide}. */
   observe(isSuspending: boolean, nowMs: number): void {
-    const wasIdle = this.#idleSinceMs !== null && nowMs >= this.#idleSinceMs + IDLE_MS_MIN;
+    const pauseMs = nowMs - (this.#idleSinceMs ?? nowMs);
+    const wasIdle = pauseMs >= IDLE_MS_MIN && pauseMs < IDLE_MS_MAX;
     this.#takesReads = !isSuspending || (this.#takesReads && !wasIdle);
     this.#idleSinceMs = null;
   }
 
   /** `later`: the kernel will be made to repeat the query. */
-  decide(query: Query, isSuspending: boolean, nowMs: number): 'pass' | 'requeue' | 'later' {
+  decide(query: WriteQuery, isSuspending: boolean, nowMs: number): 'pass' | 'requeue' | 'later' {
     const hasReads = this.#hasReads;
     this.#hasReads = null;
     if (isSuspending) this.#idleSinceMs = nowMs;
