@@ -482,6 +482,10 @@ const STORY_SEEDS = [
   2_007_510_071, 2_011_510_217, 2_011_510_322,
   // No daemon sees the suspend before a leg returns, and that leg fails again. Both sources stay complete.
   2_011_510_223,
+  // No daemon sees the reload of `leg replace`. The old log cleans nothing that the old leg has in its cache.
+  2_211_000_090,
+  // `refresh` comes just before a lone leg's first write waits for the witness.
+  2_207_401_058,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -78,6 +78,8 @@ interface Leg {
 
 /** Flushes the legs behind one log device. Descriptors are kept from one flush to the next. */
 export class LegFlusher {
+  /** `major:minor` of the legs of the last flush that succeeded. */
+  flushed: readonly string[] = [];
   readonly #logDevice: string;
   readonly #roots: SystemRoots;
   readonly #control: Pick<MapperControl, 'device' | 'table'> | null;
@@ -241,6 +243,7 @@ export class LegFlusher {
     const numbers = lost.map(({ leg }) => leg.deviceNumber);
     if (lost[0] !== undefined) throw new LostWritesError(numbers, lost[0].error);
     if (failed[0] !== undefined) throw failed[0].error;
+    this.flushed = legs.map(({ deviceNumber }) => deviceNumber);
   }
 
   async #open(): Promise<Leg[]> {

@@ -157,6 +157,8 @@ export interface LabelledLegs {
 /** Flushes the volatile caches of a mirror's legs. */
 export interface Legs {
   flush(done: (error: Error | null) => void): void;
+  /** `major:minor` of the legs of the last flush that succeeded. Absent: they are not known. */
+  flushed?(): readonly string[];
   /** Queries device-mapper for the mirror's device, which is null if there is none. Absent: no access. */
   mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void, withLetters?: boolean): void;
   /** Absent: the kernel's counts cannot be read. */

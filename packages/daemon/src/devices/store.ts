@@ -116,6 +116,7 @@ function legs(flusher: LegFlusher): Legs {
         (error: Error) => done(error),
       );
     },
+    flushed: () => flusher.flushed,
     mirror: (done, withLetters) => {
       flusher.mirror(withLetters).then(
         (mirror) => done(null, mirror),

@@ -213,6 +213,17 @@ export class ServedLegs implements WatchedMirror {
     return this.#init.memory?.legs ?? this.#disk?.legs ?? null;
   }
 
+  /**
+   * Whether these devices of the live table lack a leg of this one. Then it was replaced while no daemon ran, and a
+   * flush of them does not cover its writes (rule: legs before clears).
+   */
+  lacksLeg(deviceNumbers: readonly string[] | undefined): boolean {
+    const { devices = [], inTable = 0 } = (this.isManaged && this.recorded) || {};
+    return devices
+      .slice(0, inTable)
+      .some(({ deviceNumber }) => deviceNumber !== null && deviceNumbers?.includes(deviceNumber) === false);
+  }
+
   get previousLegs(): RecordedLegs | null {
     const previous = this.#init.previous();
     return previous?.recordedLegs ?? previous?.inheritedLegs ?? null;

@@ -621,10 +621,11 @@ export class ServedLog implements Served, IoTable {
   #flushLegs(): void {
     const disk = this.#disk as DiskLog;
     this.#io.flushLegs((outcome) => {
+      const isFlushed = outcome === 'flushed';
+      const isMissed =
+        outcome === 'missed' || (isFlushed && this.#mirrorLegs.lacksLeg(this.legs?.flushed?.()));
       this.#step((effects) =>
-        outcome === 'missed'
-          ? disk.legsNotFlushed(effects)
-          : disk.legsFlushed(outcome === 'flushed', effects),
+        isMissed ? disk.legsNotFlushed(effects) : disk.legsFlushed(isFlushed, effects),
       );
     });
   }

@@ -37,7 +37,8 @@ export class WriteRetry {
   readonly #gate = new WriteGate();
   /** Null: no write of this process has ended. Its first may repeat a write that failed for the previous daemon. */
   #hasFailed: boolean | null;
-  #hasGatedWrite = false;
+  /** The kernel asks before the next write, as no write has passed since its RESUME. */
+  #isAsked = false;
 
   constructor(init: WriteRetryInit) {
     this.#init = init;
@@ -46,13 +47,12 @@ export class WriteRetry {
 
   written(errno: number): void {
     this.#hasFailed = errno !== 0;
-    this.#hasGatedWrite &&= this.#hasFailed;
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** A write waits at the gate, and a suspend would fail it. */
+  /** Writes wait at the gate, or the next one will. A suspend would fail them. */
   get isWaiting(): boolean {
-    return this.#hasGatedWrite && this.#hasFailed === true;
+    return this.#isAsked && this.#hasFailed === true && this.#init.isLone();
   }
 
   /** The log works again, but the kernel fails writes until the next table. */
@@ -63,12 +63,14 @@ export class WriteRetry {
 
   /** The log has served a request. Its answer may be changed, or put off. */
   served(view: FrameView, port: number, effects: Effects): void {
+    const { type } = view;
+    if (type === RequestType.RESUME || type === RequestType.IS_REMOTE_RECOVERING)
+      this.#isAsked = type === RequestType.RESUME;
     if (!(this.#hasFailed ?? this.#init.isWriting())) return;
-    if (view.type === RequestType.GET_SYNC_COUNT && this.#hasFailed)
-      this.#delayCount(view.seq, port, effects);
+    if (type === RequestType.GET_SYNC_COUNT && this.#hasFailed) this.#delayCount(view.seq, port, effects);
     else if (effects.reply === ReplyKind.PAIR && this.#init.isLone()) {
-      const holds = this.#gate.holds(view.type, effects);
-      if (view.type === RequestType.IS_REMOTE_RECOVERING) this.#hasGatedWrite = holds;
+      const holds = this.#gate.holds(type, effects);
+      if (type === RequestType.IS_REMOTE_RECOVERING) this.#isAsked = holds;
     }
   }
 

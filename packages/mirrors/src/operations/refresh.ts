@@ -63,22 +63,24 @@ export async function refresh(
   const uuids = [...new Set(chosen.map(({ uuid }) => uuid))];
   const plugged = new Set<string>();
   const change: ChangeLines = async (lines, name) => {
+    // The daemon may have changed the table while this command waited for the lock.
+    const { logs } = (await connection.status()).status;
     const ordered = await orderLabelled(
       name,
       await completeLegsFirst(dmsetup, name, lines),
-      connection,
+      logs,
       environment,
     );
     const next = await Promise.all(
       ordered.map((line) => {
-        const log = liveLogOf(line, chosen);
+        const log = liveLogOf(line, logs);
         return withPluggedLegs(line, log?.legs ?? [], log?.deviceStatus === 'D', () =>
           askSources(connection, log?.luid),
         );
       }),
     );
     if (next.some((line, i) => line !== ordered[i])) plugged.add(name);
-    else if (lines.some((line) => liveLogOf(line, chosen)?.awaitsRepair === true)) throw new AwaitsRepair();
+    else if (lines.some((line) => liveLogOf(line, logs)?.awaitsRepair === true)) throw new AwaitsRepair();
     return next;
   };
   if (flags.dryRun === true) {
@@ -106,7 +108,7 @@ export async function refresh(
 async function orderLabelled(
   name: string,
   lines: readonly string[],
-  connection: Connection,
+  logs: readonly LogStatus[],
   { dmsetup }: MirrorEnvironment,
 ): Promise<readonly string[]> {
   const [line = ''] = lines;
@@ -114,7 +116,7 @@ async function orderLabelled(
   if (mirror === null || !isLabelled(mirror.log) || isClustered(mirror.log) || acknowledgesWithout(mirror))
     return lines;
   const letters = parseMirrorStatus(await dmsetup(['status', '--noflush', name]))?.legs ?? [];
-  const known = liveLogOf(line, (await connection.status()).status.logs)?.legs ?? [];
+  const known = liveLogOf(line, logs)?.legs ?? [];
   const complete = legsIn(line).flatMap(({ device }, i) =>
     known.some(({ deviceNumber, state }) => deviceNumber === device && state === 'complete') ? i : [],
   );

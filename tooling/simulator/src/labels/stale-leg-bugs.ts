@@ -127,6 +127,18 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     on: 'all faults and labels',
   },
   {
+    ...change('daemon/src/logs/served-log.ts', 'this.legs?.flushed?.()', 'undefined'),
+    name: "a log that has missed its suspend cleans regions after a flush of the next table's legs",
+    seed: 2_211_000_090,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/logs/write-retry.ts', '= type === RequestType.RESUME;', '= false;'),
+    name: "refresh fails a lone leg's first write, which is about to wait for the witness",
+    seed: 2_207_401_058,
+    on: 'labels',
+  },
+  {
     ...change('daemon/src/cluster/resync/shared-copier.ts', 'this.#rebuildThatMisses(query.region)', 'null'),
     name: 'uncopied write: a cluster lets it pass beside reads',
     seed: 208_510_020,
