@@ -1,6 +1,6 @@
 import { type DiskLog, Effects } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { LabelledLegs } from '../src/devices/opened-store.js';
 import { TableFacts } from '../src/local-failover/table-facts.js';
 import { HeldTableQueries } from '../src/logs/held-table-queries.js';
@@ -17,10 +17,13 @@ const QUERY = { type: RequestType.IN_SYNC, seq: 1, region: () => 0 } as unknown 
 /** A kernel that is being suspended asks about its writes, and no longer for resync work. */
 function openGate(facts: TableFacts): void {
   const effects = new Effects();
-  for (let query = 0; query < 3; query++) {
+  const clock = vi.spyOn(performance, 'now');
+  for (const nowMs of [0, 400, 800]) {
+    clock.mockReturnValue(nowMs);
     effects.pair(0, 0);
     facts.guard(RequestType.IS_REMOTE_RECOVERING, effects);
   }
+  clock.mockRestore();
 }
 
 /** Asks twice about one region. Returns the writes and the answers, in their order. */

@@ -1,6 +1,6 @@
 import { CoreLog, Effects, parseConstructor, ReplyKind } from '@dmlog/log';
 import { RequestType as R } from '@dmlog/protocol';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { firstEvents } from '../src/devices/mirror-events.js';
 import { TableFacts } from '../src/local-failover/table-facts.js';
 
@@ -30,11 +30,19 @@ it.each([
 it('writes wait under a wrong first leg beside a stale one, until the kernel suspends', () => {
   const facts = new TableFacts(newLog());
   facts.recordWrongFirst({ reason: '', copies: false, rightFirst: 2, areOthersComplete: false });
-  const mustWait = () => guarded(facts, R.IS_REMOTE_RECOVERING, 0).first;
+  let nowMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  onTestFinished(() => clock.mockRestore());
+  const mustWait = (pauseMs = 400): number => {
+    nowMs += pauseMs;
+    return guarded(facts, R.IS_REMOTE_RECOVERING, 0).first;
+  };
   for (let round = 0; round < 5; round++) {
     guarded(facts, R.GET_RESYNC_WORK, 0);
     expect([mustWait(), guarded(facts, R.IN_SYNC, 1).first]).toEqual([1, 0]);
   }
+  // Further writes of one round, and a repetition after a lost reply.
+  expect([mustWait(1), mustWait(1), mustWait(15_000)]).toEqual([1, 1, 1]);
   // A kernel that suspends asks for no more work. The failed FLUSH then holds its writes.
   expect([mustWait(), mustWait(), guarded(facts, R.IN_SYNC, 0).first]).toEqual([1, 0, 1]);
 });

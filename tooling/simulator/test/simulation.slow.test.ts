@@ -486,6 +486,8 @@ const STORY_SEEDS = [
   2_211_000_090,
   // `refresh` comes just before a lone leg's first write waits for the witness.
   2_207_401_058,
+  // Restarts repeat the query for such a write. The daemon does not take that for a suspend.
+  2_311_000_159,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

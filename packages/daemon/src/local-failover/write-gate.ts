@@ -5,6 +5,12 @@ import { RequestType } from '@dmlog/protocol';
 const QUERIES_OF_A_SUSPEND = 3;
 
 /**
+ * Whether the kernel's worker has slept between two queries. After requeued writes it does for 200 ms (dm-raid1.c,
+ * delayed_wake). A shorter pause lies within one round, and a much longer one may be the wait for a lost reply.
+ */
+export const isWorkersSleep = (pauseMs: number): boolean => pauseMs >= 100 && pauseMs < 10_000;
+
+/**
  * Keeps the writes of a table waiting while its reads go to the first leg. A failed FLUSH cannot do that: it
  * holds only writes to regions that are called in sync, and the kernel reads those from any leg.
  *
@@ -14,12 +20,16 @@ const QUERIES_OF_A_SUSPEND = 3;
  */
 export class WriteGate {
   #queries = 0;
+  #lastQueryMs = 0;
 
   /** Changes the log's answer. False: the table is being suspended, and the gate has opened. */
   holds(type: number, effects: Effects): boolean {
     if (type === RequestType.GET_RESYNC_WORK) this.#queries = 0;
     if (type !== RequestType.IS_REMOTE_RECOVERING) return true;
-    if (++this.#queries >= QUERIES_OF_A_SUSPEND) return false;
+    const nowMs = performance.now();
+    if (this.#queries === 0 || isWorkersSleep(nowMs - this.#lastQueryMs)) this.#queries++;
+    this.#lastQueryMs = nowMs;
+    if (this.#queries >= QUERIES_OF_A_SUSPEND) return false;
     effects.pair(1, 0);
     return true;
   }

@@ -1,7 +1,4 @@
-/** A worker that has only requeued writes sleeps for 200 ms (dm-raid1.c, delayed_wake). */
-const IDLE_MS_MIN = 100;
-/** A longer pause may be the kernel's wait for a lost reply, which takes 15 s. */
-const IDLE_MS_MAX = 10_000;
+import { isWorkersSleep } from '../local-failover/write-gate.js';
 
 /** An IS_REMOTE_RECOVERING request. */
 export interface WriteQuery {
@@ -35,8 +32,7 @@ export class UncopiedWrites {
 
   /** Call it for each query of the worker, before {@link decide}. */
   observe(isSuspending: boolean, nowMs: number): void {
-    const pauseMs = nowMs - (this.#idleSinceMs ?? nowMs);
-    const wasIdle = pauseMs >= IDLE_MS_MIN && pauseMs < IDLE_MS_MAX;
+    const wasIdle = this.#idleSinceMs !== null && isWorkersSleep(nowMs - this.#idleSinceMs);
     this.#takesReads = !isSuspending || (this.#takesReads && !wasIdle);
     this.#idleSinceMs = null;
   }

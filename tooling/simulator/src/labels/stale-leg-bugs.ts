@@ -139,6 +139,12 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
+    ...change('daemon/src/local-failover/write-gate.ts', 'this.#queries === 0 ||', 'true ||'),
+    name: 'repeated queries are taken for a suspend, and a waiting write fails',
+    seed: 2_311_000_159,
+    on: 'all faults and labels',
+  },
+  {
     ...change('daemon/src/cluster/resync/shared-copier.ts', 'this.#rebuildThatMisses(query.region)', 'null'),
     name: 'uncopied write: a cluster lets it pass beside reads',
     seed: 208_510_020,
