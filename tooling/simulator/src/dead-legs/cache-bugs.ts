@@ -1,4 +1,4 @@
-import { STALE_LEGS_LAST } from '../labels/variants.js';
+import { STALE_LEGS_LAST, UNGATED_REBUILDS } from '../labels/variants.js';
 import {
   change,
   EARLY_COUNT,
@@ -104,6 +104,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
       UNCOPIED_HELD_READS,
       change('tooling/simulator/src/dead-legs/sound-legs.ts', 'if (!recordsLegs(site)) return', 'return'),
       ...STALE_LEGS_LAST,
+      ...UNGATED_REBUILDS,
     ],
   },
   {

@@ -10,6 +10,7 @@ import {
   UNPROVEN_RETURNS,
   UNTESTED_SOURCES,
 } from '../undone-mends.js';
+import { UNGATED_REBUILDS } from './variants.js';
 
 export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
@@ -27,6 +28,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
     name: 'stale leg: a held table calls a region in sync without a source',
     seed: 7_570_050,
+    given: UNGATED_REBUILDS,
     on: 'labels',
     file: 'packages/daemon/src/logs/held-table-queries.ts',
     find: 'log.sources.length === 0) return null;',
@@ -91,6 +93,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
     name: 'next table: a held query misses the source that it holds',
     seed: 7_577_366,
+    given: UNGATED_REBUILDS,
     on: 'labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: '!live.includes(one)',
@@ -100,6 +103,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...UNCLAIMED_IMAGE,
     name: "stale leg: a replaced table writes its clean bits under the next table's record",
     seed: 11_575_252,
+    given: UNGATED_REBUILDS,
     on: 'all faults and labels',
   },
   {
