@@ -1,4 +1,5 @@
 import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
+import { UNGATED_REBUILDS } from '../labels/variants.js';
 import {
   CHECK_WITHIN_FLUSH,
   change,
@@ -117,7 +118,13 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: 'await init.stopDirectReads(init.uuid);',
     replace: '',
-    given: [...FAILING_STAND_IN, ...UNRECORDED_SURVIVORS, ONE_PAGE_TEST, ...UNCHECKED_ENDS],
+    given: [
+      ...FAILING_STAND_IN,
+      ...UNRECORDED_SURVIVORS,
+      ONE_PAGE_TEST,
+      ...UNCHECKED_ENDS,
+      ...UNGATED_REBUILDS,
+    ],
   },
   {
     name: 'copier: end a suspend while a copy is under way',

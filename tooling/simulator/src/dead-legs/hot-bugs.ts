@@ -1,4 +1,5 @@
 import { KERNEL_COPIES } from '../kernel-copies.js';
+import { UNGATED_REBUILDS } from '../labels/variants.js';
 import {
   FAILING_STAND_IN,
   type Mutation,
@@ -67,7 +68,7 @@ export const HOT_BUGS: readonly Mutation[] = [
       resyncRateMax !== 0 && regionCount > 3 && faults.includes('replace') && load >= 0.1,
     find: 'hot.obstacle() ?? readsObstacle ?? ',
     replace: '',
-    given: [...FAILING_STAND_IN, ...UNCHECKED_ENDS],
+    given: [...FAILING_STAND_IN, ...UNCHECKED_ENDS, ...UNGATED_REBUILDS],
   },
   {
     name: 'hot extents: forget them at a restart',
@@ -81,6 +82,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   {
     name: 'hot extents: open the next table for old routes',
     seed: 5_000_008,
+    given: UNGATED_REBUILDS,
     file: 'packages/daemon/src/read-path/read-path.ts',
     on: ALONE,
     find: 'const { isCold, areMarksKept } = this.#hot.state;',

@@ -119,12 +119,6 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
-    ...change('daemon/src/resync/rebuild-gate.ts', 'this.#init.onTableNeeded();', ''),
-    name: 'uncopied write: it waits for direct reads, which wait for it',
-    seed: 2_011_510_322,
-    on: 'all faults and labels',
-  },
-  {
     ...change('daemon/src/local-failover/failed-legs.ts', '=== false) return;', '=== null) return;'),
     name: 'a log that has missed its suspend doubts its legs for a leg of the next table',
     seed: 2_011_510_223,
