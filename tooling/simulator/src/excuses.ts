@@ -32,8 +32,6 @@ const FORCED = {
     'Without `integrated_flush` the kernel does not repeat marks that a daemon has lost before their FLUSH. All regions count as written.',
   'outdated-log':
     'A leg that is forced to start may have data that its log never recorded. All regions count as written, as with an outdated bitmap of md.',
-  'unasked-read':
-    "A local kernel asks alike for reads and writes, and reads a region under a write without asking. Without direct reads, no log keeps it off a rebuild's failed target once all other legs fail.",
   'default-leg-read':
     'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
 } as const;
@@ -49,6 +47,8 @@ const OPEN = {
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
   'failed-target':
     "In a local bare mirror, only the first leg is complete after a rebuild's target has failed. Reads fail if that leg dies too.",
+  'unasked-read':
+    "A local kernel asks alike for reads and writes, and reads a region under a write without asking. Without direct reads, it can reach a rebuild's failed target if all other legs fail.",
   'unrecorded-legs':
     'With a log in memory, or nameless or stacked legs, I/O fails if the first leg dies during a resync.',
 } as const;

@@ -16,7 +16,7 @@ export function checkUnaskedReads({ nodeId, kernel, mapper }: Host): void {
     for (const region of live.hash.regions.keys())
       if (live.opinion(region) === true) site.ledger.checkReadPath(nodeId, paths, region);
   } catch (error) {
-    const isForced = !site.parameters.clustered && reads === null && table.hasSeenFault;
-    if (!isForced || !excuse('unasked-read')) throw error;
+    const isKnown = !site.parameters.clustered && reads === null && table.hasSeenFault;
+    if (!isKnown || !excuse('unasked-read')) throw error;
   }
 }
