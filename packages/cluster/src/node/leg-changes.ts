@@ -1,7 +1,7 @@
 /** The entries that a node submits when the legs of a mirror change, or are found to differ. */
 
 import { RegionBitmap } from '@dmlog/bitmap';
-import { EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
+import { bootIdWords, EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ImageWriter } from '../image/image-writer.js';
 import type { Member } from '../membership/member.js';
@@ -10,7 +10,7 @@ import type { Replica } from './replica.js';
 interface ReplicaView extends Pick<Replica, 'mirror'> {
   readonly state: Pick<
     ReplicatedState,
-    'regionCount' | 'position' | 'clean' | 'inSync' | 'stale' | 'needReload'
+    'regionCount' | 'position' | 'clean' | 'inSync' | 'stale' | 'needReload' | 'nodes'
   > | null;
   readonly member: Pick<Member, 'self' | 'committed' | 'submit'> | null;
   readonly image: Pick<ImageWriter, 'record'> | null;
@@ -34,11 +34,35 @@ export function doubtLacking(
   lacking.copyFrom(state.clean);
   if (kept !== null) lacking.andNot(kept);
   member.submit([...runEntries(EntryType.FOUND_DIRTY, lacking), entry(EntryType.REQUEST_ACKS)]);
+  let isOutOfSync: (() => boolean) | null = null;
   let position: number | null = null;
   return () => {
     if (state.clean.count > (kept?.count ?? 0)) return false;
+    isOutOfSync ??= giveUpSuspect(member, state);
+    if (!isOutOfSync()) return false;
     position ??= state.position;
     return member.committed >= position;
+  };
+}
+
+/**
+ * Suspect regions stay in sync while any node awaits its reload. A kernel could then read them from the added leg.
+ * Returns a check that is true once they are out of sync.
+ */
+function giveUpSuspect(
+  member: NonNullable<ReplicaView['member']>,
+  { regionCount, stale: suspect, nodes }: NonNullable<ReplicaView['state']>,
+): () => boolean {
+  if (suspect.count === 0) return () => true;
+  const self = nodes.get(member.self.nodeId);
+  if (self === undefined) return () => false;
+  const regions = new RegionBitmap(regionCount);
+  regions.copyFrom(suspect);
+  const givenUp = runEntries(EntryType.BROUGHT_GIVEN_UP, regions, bootIdWords(self.bootId));
+  member.submit([...givenUp, entry(EntryType.REQUEST_ACKS)]);
+  return () => {
+    regions.and(suspect);
+    return regions.count === 0;
   };
 }
 
