@@ -21,6 +21,7 @@ function group() {
     revision++;
     for (const claims of running.values()) claims.afterStep();
   };
+  const withoutState = new Set<number>();
   const start = (nodeId: number): CopyClaims => {
     const notes = {
       get revision() {
@@ -37,7 +38,12 @@ function group() {
       operational: true,
     };
     const kept = new RuntimeRecord(join(directory, `${nodeId}`), 'boot', pino({ level: 'silent' }));
-    const claims = new CopyClaims({ replica: replica as unknown as Replica, kept, unfenced: () => [] });
+    const claims = new CopyClaims({
+      replica: replica as unknown as Replica,
+      kept,
+      unfenced: () => [],
+      hasLostState: () => withoutState.has(nodeId),
+    });
     running.set(nodeId, claims);
     claims.afterStep();
     return claims;
@@ -57,7 +63,7 @@ function group() {
     deliver();
     return claims.claim(region);
   };
-  return { state, start, deliver, setPresence, ask };
+  return { state, withoutState, start, deliver, setPresence, ask };
 }
 
 it('of two nodes that need a region one copies it, and the other adopts that copy', () => {
@@ -108,6 +114,25 @@ it('the copies are forgotten when no region is given up any more', () => {
   state.givenUp.count = 0;
   deliver();
   expect([low.isCopied(5), start(1).isCopied(5)]).toEqual([false, false]);
+});
+
+it('all nodes know of lost claims until no region is given up, also after a reload and a restart', () => {
+  const { state, withoutState, start, deliver } = group();
+  const low = start(1);
+  withoutState.add(2);
+  const high = start(2);
+  expect([low.areLost, high.areLost]).toEqual([false, true]);
+  deliver();
+  withoutState.clear();
+  deliver();
+  const restarted = start(1);
+  expect([restarted.areLost, high.areLost]).toEqual([true, true]);
+  state.givenUp.count = 0;
+  deliver();
+  deliver();
+  state.givenUp.count = 1;
+  deliver();
+  expect([restarted.areLost, high.areLost, start(2).areLost]).toEqual([false, false, false]);
 });
 
 it('a full list loses its oldest region, unless the kernel may be writing that', () => {

@@ -2,7 +2,13 @@
 
 export { CheckNote, type CheckPeer, isConfirmed, requestsDue } from './cluster/clear-check.js';
 export { ClaimNote, type ClaimPeer, claimStep, NO_CLAIMS, withCopied } from './cluster/copy-claims.js';
-export { type CopyLegs, type CopyPlan, legsForResync, planCopies } from './cluster/copy-plan.js';
+export {
+  type CopyLegs,
+  type CopyPlan,
+  legsForResync,
+  planCopies,
+  readsStaleLast,
+} from './cluster/copy-plan.js';
 export { type AheadFacts, isFirstAhead, losesFirst, mayWriteAll } from './cluster/first-leg-writes.js';
 export { awaitsChecks, checkedJoins, uncheckedJoins } from './cluster/join-check.js';
 export {

@@ -15,6 +15,11 @@ export const ClaimNote = z.object({
   claim: z.number().nullable(),
   /** The regions that this node's kernel may write, oldest first. The stale legs were offered each. */
   copied: z.array(z.number()),
+  /**
+   * Some daemon has lost its list, and its kernel may still be writing those regions. So no region is copied any more,
+   * and {@link copied} also has regions that were only claimed. Each node repeats this until none is given up.
+   */
+  hasLostClaims: z.literal(true).optional(),
 });
 export type ClaimNote = z.infer<typeof ClaimNote>;
 

@@ -3,6 +3,7 @@
 import { isComplete } from '@dmlog/log/internal';
 import { dueToDrop } from '../failover/leg-changes.js';
 import type { Leg, MirrorLegs } from '../failover/legs.js';
+import { areReadLast } from '../read-order.js';
 import { type AheadFacts, trustedLegs } from './first-leg-writes.js';
 
 export interface CopyLegs {
@@ -52,4 +53,10 @@ export function legsForResync(plan: CopyPlan, failed: readonly string[]): CopyLe
   const works = ({ id }: Leg): boolean => !failed.includes(id);
   const sources = plan.sources.filter(works);
   return sources.length > 0 && plan.stale.every(works) ? { legs: plan.legs.filter(works), sources } : null;
+}
+
+/** Rule: stale legs are read last. */
+export function readsStaleLast({ legs, stale, sources }: CopyPlan): boolean {
+  const placesOf = (some: readonly Leg[]): number[] => some.map((leg) => legs.indexOf(leg));
+  return areReadLast(placesOf(stale), placesOf(sources));
 }

@@ -428,7 +428,11 @@ export class LegCoordinator {
     if (facts.directive !== null && parameters.labelled === true) this.lastPlan = this.copyPlan;
     const isHeld = controls.failsFlush && parameters.labelled === true;
     this.heldPlan = isHeld && legs !== null && isCopying(legs) ? plan : null;
-    controls.asksForGivenUp = this.heldPlan !== null || this.copyPlan?.copiesBeforeReads === true;
+    // The kernel keeps a hint for good, so it has to be low before the plan is known.
+    const mayNeedCopies =
+      parameters.labelled === true && (legs === null || (isCopying(legs) && trustsOthers(legs)));
+    controls.asksForGivenUp =
+      mayNeedCopies || this.heldPlan !== null || this.copyPlan?.copiesBeforeReads === true;
   }
 
   /** Checks the first table of a joining node, also if no directive names legs. */

@@ -139,6 +139,7 @@ export class ReplicaHost {
       replica: this.replica,
       kept: sharedRecord(parts.state, init.uuid, 'claims'),
       unfenced: () => this.fence?.unfenced ?? [],
+      hasLostState: () => this.#marksUnknown,
     });
     this.#copies = init.devices === undefined ? null : new SharedCopies(this, init.devices);
     if (init.labelled !== undefined) {

@@ -9,6 +9,8 @@ interface CopyClaimsInit {
   readonly kept: RuntimeRecord | null;
   /** The lost nodes that may still write. */
   readonly unfenced: () => readonly number[];
+  /** This node's table was in use before any daemon that left a state. */
+  readonly hasLostState: () => boolean;
 }
 
 /** Exchanges this node's claims on given-up regions with the group. `claimStep` decides. */
@@ -18,12 +20,18 @@ export class CopyClaims {
   #heard = new Map<number, ClaimNote>();
   /** Also of the nodes whose daemons have left. Their kernels go on writing. */
   readonly #lastHeard = new Map<number, ClaimNote>();
+  #hasHeardOfLoss = false;
   #revision = -1;
 
   constructor(init: CopyClaimsInit) {
     this.#init = init;
-    const copied = parseJson(ClaimNote, init.kept?.read())?.copied ?? [];
-    if (copied.length > 0) this.#announce({ copied });
+    const { copied, hasLostClaims } = parseJson(ClaimNote, init.kept?.read()) ?? NO_CLAIMS;
+    if (copied.length > 0 || hasLostClaims) this.#announce({ copied, hasLostClaims });
+  }
+
+  /** See `ClaimNote.hasLostClaims`. */
+  get areLost(): boolean {
+    return this.#own.hasLostClaims === true;
   }
 
   /** Whether this node's kernel may use the region. */
@@ -61,9 +69,11 @@ export class CopyClaims {
     const { state, controls, mirror } = this.#init.replica;
     if (controls.notes.revision !== this.#revision) this.#receiveNotes();
     const hasClaims = this.#own.claim !== null || this.#own.copied.length > 0;
-    if (!hasClaims || (mirror !== 'suspended' && state?.givenUp.count !== 0)) return;
-    this.#announce({ claim: null, copied: [] });
-    this.#init.kept?.write(null);
+    const areNeeded = mirror !== 'suspended' && state?.givenUp.count !== 0;
+    const areLost = this.#init.hasLostState() || (areNeeded && (this.areLost || this.#hasHeardOfLoss));
+    if (areLost === this.areLost && (areNeeded || !hasClaims)) return;
+    this.#announce({ ...(!areNeeded && { claim: null, copied: [] }), hasLostClaims: areLost || undefined });
+    this.#init.kept?.write(areNeeded || areLost ? this.#own : null);
   }
 
   #receiveNotes(): void {
@@ -78,6 +88,10 @@ export class CopyClaims {
       this.#heard.set(nodeId, note);
       this.#lastHeard.set(nodeId, note);
     }
+    const known = [...this.#lastHeard].filter(
+      ([nodeId]) => this.#heard.has(nodeId) || state?.nodes.has(nodeId),
+    );
+    this.#hasHeardOfLoss = known.some(([, { hasLostClaims }]) => hasLostClaims);
   }
 
   #peersOf(self: number): ClaimPeer[] {

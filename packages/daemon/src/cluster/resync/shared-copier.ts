@@ -1,6 +1,6 @@
 import { type CopyFailure, canRead } from '@dmlog/block-device/internal';
 import type { ClusterEffects, Replica } from '@dmlog/cluster';
-import { type CopyPlan, legsForResync, suitsCopier } from '@dmlog/legs/internal';
+import { type CopyPlan, legsForResync, readsStaleLast, suitsCopier } from '@dmlog/legs/internal';
 import type { Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../../base/logging.js';
@@ -176,7 +176,13 @@ export class SharedCopier implements ServedCopier {
     const plan = this.#plan;
     if (!host.replica.copies.isWrittenUncopied(region)) return null;
     if (plan === null) return coordinator.heldPlan;
-    return plan.copiesBeforeReads && plan.hasFailedTarget && host.claims.isCopied(region) ? plan : null;
+    const mayMiss = plan.hasFailedTarget || this.#skipsClaimed(plan);
+    return plan.copiesBeforeReads && mayMiss && host.claims.isCopied(region) ? plan : null;
+  }
+
+  /** A copy could overwrite a write that no daemon knows of. With another order of legs, no read is safe without it. */
+  #skipsClaimed(plan: CopyPlan | null): boolean {
+    return this.#init.host.claims.areLost && plan !== null && readsStaleLast(plan);
   }
 
   #putsOffWrite(query: Query, effects: Effects): boolean {
@@ -225,8 +231,10 @@ export class SharedCopier implements ServedCopier {
     if (this.#isCopyingClaim) return null;
     const { claims } = this.#init.host;
     const [region = null] = this.#queries.regions('unleased');
-    if (claims.claim(region)) return region;
-    if (region !== null && claims.isCopied(region)) this.#queries.review();
+    const isDue = claims.claim(region);
+    if (region === null || (isDue && !this.#skipsClaimed(this.#plan))) return region;
+    if (isDue) claims.copied(region);
+    if (claims.isCopied(region)) this.#queries.review();
     return null;
   }
 

@@ -1,5 +1,5 @@
 import { withTimeout } from '@dmlog/base';
-import { areReadLast, type CopyPlan, type Leg, type SeenLeg } from '@dmlog/legs/internal';
+import { type CopyPlan, readsStaleLast, type SeenLeg } from '@dmlog/legs/internal';
 import { STATUS_MS_MAX } from '../../leg-health/end-check.js';
 import type { Query } from './held-queries.js';
 
@@ -40,8 +40,7 @@ export class UncopiedReads {
    * @param mayBeForWrite "no" would send that write to the first leg alone, unless a leg has a letter.
    */
   check(query: Query, plan: CopyPlan, mayBeForWrite = false): boolean {
-    const placesOf = (legs: readonly Leg[]): number[] => legs.map((leg) => plan.legs.indexOf(leg));
-    if (!areReadLast(placesOf(plan.stale), placesOf(plan.sources))) return false;
+    if (!readsStaleLast(plan)) return false;
     this.#waiting = query;
     if (!this.#isChecking) void this.#answer(plan, mayBeForWrite);
     return true;
