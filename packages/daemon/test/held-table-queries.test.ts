@@ -48,6 +48,7 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
     memory: null,
     probe: undefined,
     facts,
+    hasFailover: true,
     reply: () => {},
     whenServed: (run) => run(),
     copies: {
@@ -87,7 +88,7 @@ it('a held table without its log keeps reads waiting, also during a suspend', as
   facts.recordHeld(false);
   openGate(facts);
   const queries = new HeldTableQueries({
-    ...{ uuid: 'm', legs: null, memory: null, probe: undefined, facts },
+    ...{ uuid: 'm', legs: null, memory: null, probe: undefined, facts, hasFailover: true },
     disk: {
       regionCount: 1,
       hasLostState: true,
@@ -111,4 +112,44 @@ it('a held table without its log keeps reads waiting, also during a suspend', as
   expect(await readAfter(RequestType.PRESUSPEND)).toBe('waits');
   expect(queries.isWaiting).toBe(true);
   expect(await readAfter(RequestType.POSTSUSPEND)).toBe('waits');
+});
+
+it.each([
+  ['waits while the stale leg fails its copy, and can be read', false, 'waits'],
+  ['goes on once that leg is pulled', true, 'yes'],
+])('without state and failover, a held table %s', async (_, isPulled, answer) => {
+  const facts = new TableFacts(null);
+  facts.recordHeld(false);
+  const record = { devices: LEGS };
+  const answered = new Promise<string>((resolve) => {
+    const queries = new HeldTableQueries({
+      ...{ uuid: 'm', legs: null, memory: null, probe: undefined, facts, hasFailover: false },
+      disk: {
+        regionCount: 1,
+        hasLostState: true,
+        parameters: { regionSizeSectors: 8, targetSectors: 8 },
+      } as DiskLog,
+      labelled: {
+        survey: async () => LEGS.map((leg) => ({ ...leg, isPulled: isPulled && leg.name === 'stale' })),
+        readRecord: async () => record,
+        unwritten: () => null,
+        findLog: async () => ({ record, written: null, sources: LEGS.slice(0, 2) }),
+        findSources: async () => LEGS.slice(0, 2),
+      } as unknown as LabelledLegs,
+      reply: () => resolve('waits'),
+      whenServed: (run) => run(),
+      copies: {
+        replyValue: (_seq, _port, value) => resolve(value === 1 ? 'yes' : 'no'),
+        openLegs: async (places) =>
+          places.map((place) => ({
+            place,
+            read: async () => {},
+            write: () => Promise.reject(new Error('EIO')),
+            close: async () => {},
+          })),
+      },
+    });
+    queries.takes(QUERY, 0);
+  });
+  expect(await answered).toBe(answer);
 });

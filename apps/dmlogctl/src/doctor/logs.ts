@@ -174,7 +174,7 @@ export const LOG_PROBLEMS = {
         ),
       `log device ${log.logDevice} of ${title} has failed: the kernel holds writes to the mirror`,
       log.awaitsRepair === true
-        ? 'repair a leg that has all data, and the witness'
+        ? 'repair a leg that has all data, and the witness. Unplug a stale leg that fails'
         : `repair it, then dmlogctl refresh ${argument}`,
     ),
   'log-missing': shared('log-missing'),

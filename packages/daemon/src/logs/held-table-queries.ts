@@ -31,6 +31,8 @@ interface HeldTable {
   readonly memory: Pick<MemoryLegs, 'saved' | 'hasStale'> | null;
   readonly labelled: LabelledLegs | undefined;
   readonly facts: TableFacts;
+  /** Without failover, the reads of a rebuild are never direct. */
+  readonly hasFailover: boolean;
   /** Absent: the legs' letters cannot be read. */
   readonly probe: SurvivorProbe | undefined;
   readonly copies: Pick<CopierParts, 'replyValue' | 'openLegs'>;
@@ -96,6 +98,8 @@ export class HeldTableQueries {
     if (!facts.mayReadStale || (others.length > 0 && !others.includes(false))) return true;
     if (!others.includes(true) && facts.hasGate) return false;
     this.#seen = await this.#readLetters().catch(() => this.#seen);
+    if (disk.hasLostState && this.#isReadBesideWrites)
+      return (await this.#reachesReadable(region, this.#copies)) || null;
     // Without the gate, "no" sends a write to the first leg alone, unless a leg has failed (dm-raid1.c, do_writes).
     const holdsWrites = legs?.hidesFailures?.() !== true && this.#seen.some(({ health }) => health !== 'A');
     // The kernel keeps a "yes" while a write is pending, and reads a stale leg without asking again if no source works.
@@ -108,6 +112,22 @@ export class HeldTableQueries {
     if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
     const current = await this.#copyFromAnySource(region, this.#copies);
     return current && this.#readsCurrentLeg(current.slice(1));
+  }
+
+  /** A held write keeps its "yes", and the kernel then reads that region without asking (rule: no read beside an uncopied write). */
+  get #isReadBesideWrites(): boolean {
+    return this.#table.labelled !== undefined && !this.#table.hasFailover;
+  }
+
+  /** Whether each leg that the kernel could read has the region after a copy. */
+  async #reachesReadable(region: number, copies: CopiesToStaleLegs): Promise<boolean> {
+    const current = await this.#copyFromAnySource(region, copies);
+    const legs = await this.#table.labelled?.survey().catch(() => null);
+    if (current === null || legs == null) return false;
+    return legs.every(
+      ({ isPulled }, at) =>
+        current[at] === true || isPulled === true || (this.#seen[at]?.health ?? 'A') !== 'A',
+    );
   }
 
   /** @param others whether each leg behind the first has the region. */

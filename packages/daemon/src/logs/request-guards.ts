@@ -54,7 +54,14 @@ export class RequestGuards {
       this.retry = new WriteRetry({ disk, isLone, hasFailed: deviceStatus === 'D', ...table });
     }
     if (!mirror.isManaged || copies === undefined) return;
-    this.held = new HeldTableQueries({ disk, labelled, facts, ...table, copies });
+    this.held = new HeldTableQueries({
+      disk,
+      labelled,
+      facts,
+      hasFailover: failover !== null,
+      ...table,
+      copies,
+    });
     if (disk.hasLostState) this.reconnect = new ReconnectedTable({ disk, labelled, failover, ...table });
   }
 
