@@ -81,13 +81,18 @@ export class FailedLegs implements MirrorFailures {
 
   /** The leg has failed a write that the kernel does not show, or has lost its copy of the log. */
   add(deviceNumber: string): void {
+    this.#add(deviceNumber, true);
+  }
+
+  /** The log's doubt outlives this process, and the leg's name does not. So only lost writes may cause that doubt. */
+  #add(deviceNumber: string, mayLackWrites: boolean): void {
     const { mirror, disk } = this.#init;
     // A log whose suspend found no daemon hears of the legs of the next table. Its doubt would make good legs stale.
     const table = mirror.recorded?.devices.slice(0, mirror.recorded.inTable);
     if (table?.some((leg) => leg.deviceNumber === deviceNumber) === false) return;
     this.#failures = withFailure(this.#failures, { ids: [deviceNumber], isOfReads: false }, [], null);
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
-    if (mirror.labelled !== undefined) disk?.distrust(0, 0);
+    if (mayLackWrites && mirror.labelled !== undefined) disk?.distrust(0, 0);
     if (!mirror.failed() && mirror.labelled !== undefined) this.#recordAsStale();
   }
 
@@ -95,7 +100,7 @@ export class FailedLegs implements MirrorFailures {
   addUnreadable(deviceNumber: string): void {
     const { mirror } = this.#init;
     // Its copy of the log may be out of reach as well.
-    if (mirror.labelled !== undefined) return this.add(deviceNumber);
+    if (mirror.labelled !== undefined) return this.#add(deviceNumber, false);
     this.#failures = withFailure(this.#failures, { ids: [deviceNumber], isOfReads: true }, [], null);
     mirror.failed();
   }

@@ -443,7 +443,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ],
     on: 'labels',
     file: 'packages/daemon/src/local-failover/failed-legs.ts',
-    find: 'if (mirror.labelled !== undefined) disk?.distrust(0, 0);',
+    find: 'if (mayLackWrites && mirror.labelled !== undefined) disk?.distrust(0, 0);',
     replace: '',
   },
   {
