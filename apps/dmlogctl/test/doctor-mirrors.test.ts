@@ -324,6 +324,7 @@ describe('doctor and the witness of a labelled mirror', () => {
     const read = async (length: number, at = 0) => bytes.subarray(at, at + length);
     const [, name = '', , uuid = ''] = anchorCommand('m', 'c'.repeat(32));
     return {
+      log: { reads: READS },
       files: { 'block/dm-1/dm/name': name, 'block/dm-1/dm/uuid': uuid },
       environment: { detachedReader: async () => ({ sizeBytes: bytes.length, blockBytes: 512, read }) },
     };

@@ -31,7 +31,9 @@ const FORCED = {
   'separate-marks':
     'Without `integrated_flush` the kernel does not repeat marks that a daemon has lost before their FLUSH. All regions count as written.',
   'outdated-log':
-    'A leg that is forced to start may have data that its log never recorded. All regions count as written, as with an outdated bitmap of md.',
+    'The kernel writes a leg until the reload, also after its copy of the log has failed. So all regions count as written after a forced start.',
+  'no-dm-delay':
+    "A kernel that lacks this required module has no direct reads. It reads a region under a write without asking, also from a rebuild's failed target. Only the first series has such kernels.",
   'default-leg-read':
     'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
 } as const;
@@ -47,8 +49,6 @@ const OPEN = {
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
   'failed-target':
     "In a local bare mirror, only the first leg is complete after a rebuild's target has failed. Reads fail if that leg dies too.",
-  'unasked-read':
-    "A local kernel asks alike for reads and writes, and reads a region under a write without asking. Without direct reads, it can reach a rebuild's failed target if all other legs fail.",
   'unrecorded-legs':
     'With a log in memory, or nameless or stacked legs, I/O fails if the first leg dies during a resync.',
 } as const;

@@ -3,6 +3,7 @@ import type { Connection, DaemonStatus } from '@dmlog/control';
 import { ExitCode } from '@dmlog/mirrors';
 import { declarationFindings } from '../doctor/declarations.js';
 import { type CheckResult, type Facts, gatherFacts } from '../doctor/facts.js';
+import { labelledReadFindings } from '../doctor/labelled-reads.js';
 import { cacheFindings, machineFindings } from '../doctor/machine.js';
 import { mirrorFindings, sharedBareLegFindings } from '../doctor/mirrors.js';
 import { nextBootFindings } from '../doctor/next-boot.js';
@@ -31,6 +32,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   declarations: declarationFindings,
   'log devices': sharedBareLegFindings,
   witnesses: witnessFindings,
+  'labelled reads': labelledReadFindings,
   spares: (environment) => spareFindings(environment),
   'write caches': (environment, { kernel }) => cacheFindings(environment, kernel?.mirrors ?? []),
   'next boot': nextBootFindings,

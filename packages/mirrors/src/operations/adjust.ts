@@ -40,6 +40,7 @@ import { requireBare } from '../tables/labelled-tables.js';
 import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
+import { withRequiredReads } from '../tables/required-reads.js';
 import { deviceBusy } from './attach.js';
 import { bringUp } from './bring-up.js';
 import { adjustLogs } from './change-logs.js';
@@ -67,7 +68,7 @@ export function adjust(
       ...(declaration.directWrites === true ? [] : await adjustWrites(declaration, flags, environment)),
       ...(isBare ? await adjustLive(declaration, flags, connect, environment) : []),
       ...(await adjustNeedsLog(declaration, flags, environment)),
-      ...(await adjustReads(declaration, flags, environment)),
+      ...(await adjustReads(await withRequiredReads(declaration, environment), flags, environment)),
       ...(declaration.directWrites === true ? await adjustWrites(declaration, flags, environment) : []),
     ];
     environment.out(

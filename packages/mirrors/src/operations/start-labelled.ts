@@ -32,6 +32,7 @@ import { ownClaim, whyForeign } from '../labels/own-cluster.js';
 import { buildOuter } from '../tables/direct-reads.js';
 import { logHoldersOf, makeLabelledMirror } from '../tables/labelled-tables.js';
 import { comesUp, linesOf } from '../tables/live-table.js';
+import { withRequiredReads } from '../tables/required-reads.js';
 import type { DryRun } from './create.js';
 import { withReason } from './explain-failure.js';
 import { waitForDevices } from './wait-for-devices.js';
@@ -171,7 +172,7 @@ async function makeFromLabels(
   const lacksLeg = legs.length < facts.record.inTable && !copiesAll;
   const sinceMs = Date.now();
   const line = await makeLabelledMirror(
-    declaration,
+    await withRequiredReads(declaration, environment),
     // A growth changes the labels first.
     { ...facts.label, lengthSectors: facts.record.targetSectors },
     { numbers, lacksLeg, copiesAll },

@@ -41,13 +41,17 @@ export class Dmlogctl {
   /** `isServed`: whether some node has joined the group of the log. */
   constructor(site: LabelSite, host: LabelHost, process: DaemonProcess, isServed: () => boolean) {
     const say = (text: string | Uint8Array): void => site.story?.(`node ${host.nodeId}: ${`${text}`.trim()}`);
+    const dmsetup = askingPermits((args, input = '') => process.dmsetup(args, input), this.#connect);
+    const hasDelay = site.parameters.directNodeIds.length > 0;
+    const delayVersion = () =>
+      hasDelay ? Promise.resolve('delay v1.3.0') : Promise.reject(new Error('EINVAL'));
     this.#site = site;
     this.#host = host;
     this.#process = process;
     this.#environment = {
       out: say,
       error: say,
-      dmsetup: askingPermits((args, input = '') => process.dmsetup(args, input), this.#connect),
+      dmsetup: (args, ...rest) => (args[0] === 'target-version' ? delayVersion() : dmsetup(args, ...rest)),
       tableLock: () => host.turns.lock(process),
       deviceBytes: async (word) => (await this.#lookAt(word)).sizeBytes,
       lookAtDevice: (word) => this.#lookAt(word),

@@ -17,6 +17,6 @@ export function checkUnaskedReads({ nodeId, kernel, mapper }: Host): void {
       if (live.opinion(region) === true) site.ledger.checkReadPath(nodeId, paths, region);
   } catch (error) {
     const isKnown = !site.parameters.clustered && reads === null && table.hasSeenFault;
-    if (!isKnown || !excuse('unasked-read')) throw error;
+    if (!isKnown || !excuse('no-dm-delay')) throw error;
   }
 }
