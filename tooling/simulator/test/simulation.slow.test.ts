@@ -488,6 +488,14 @@ const STORY_SEEDS = [
   2_207_401_058,
   // Restarts repeat the query for such a write. The daemon does not take that for a suspend.
   2_311_000_159,
+  // Daemons lose their state under a slow write of a rebuild. No copy overwrites it, and no hint lets another pass.
+  108_595_034,
+  108_595_022,
+  // Legs return while halted nodes await their reloads, and a daemon restarts. What the legs lack is out of sync.
+  108_595_059,
+  108_595_007,
+  // The first leg fails reads while a reload stalls, and the daemon restarts. The other source stays complete.
+  211_595_155,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -8,6 +8,7 @@ import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
 import { drawLateFailure } from './late-failures.js';
+import { delaySources, drawLostClaimFault, writerOf } from './lost-claims.js';
 import type { LabelOperator, OperatorSite } from './operator.js';
 import type { LabelFault } from './parameters.js';
 import { drawStaleLegFault, isStopped, legsListedAs } from './stale-leg-faults.js';
@@ -41,6 +42,7 @@ export class LabelFaults {
   draw(): LabelFault | null {
     const { random, parameters, hosts, harm, ledger, exposure } = this.#site;
     if (parameters.failsSourcesLate) return exposure.isUncovered ? null : drawLateFailure(this.#site);
+    if (parameters.losesClaims) return exposure.isUncovered ? null : drawLostClaimFault(this.#site);
     if (random.chance(REPAIR_CHANCE)) return 'repair';
     if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
     const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.labelFaults);
@@ -127,6 +129,11 @@ export class LabelFaults {
         await this.happen('failSources');
         for (const { mapper } of hosts) for (const { run } of mapper.transfers.splice(0)) run();
         return;
+      case 'loseStateUnderWrite': {
+        const writer = writerOf(this.#site) as LabelHost;
+        delaySources(writer, this.#site.nowMs);
+        return this.#restart(random.pick([[writer], hosts]), true);
+      }
       case 'stopDaemon':
         return this.#stopDaemons([host]);
       case 'stopResumer':

@@ -20,6 +20,8 @@ export class LabelHost extends Host {
   command: DaemonProcess | null = null;
   /** In this boot. */
   wasCutOff = false;
+  /** Until then no I/O of the mirror reaches a leg. */
+  slowUntilMs = 0;
   /** `remove --deferred`: the inner devices go as soon as nothing lies on them. */
   #isDeferred = false;
   #isRemoving = false;
@@ -85,11 +87,12 @@ export class LabelHost extends Host {
   }
 
   protected override delaysTransfers(): boolean {
-    return super.delaysTransfers() || delaysLegs(this.#site);
+    return super.delaysTransfers() || delaysLegs(this.#site) || this.nowMs < this.slowUntilMs;
   }
 
   override get nextMs(): number {
-    return Math.min(super.nextMs, this.command?.nextMs ?? Number.POSITIVE_INFINITY);
+    const wakes = this.nowMs < this.slowUntilMs ? [this.slowUntilMs] : [];
+    return Math.min(super.nextMs, this.command?.nextMs ?? Number.POSITIVE_INFINITY, ...wakes);
   }
 
   /** The kernel is removing the inner devices. */

@@ -16,6 +16,7 @@ import { familyOf, isInBand, isInRange, isLaterSeries, listsNodes, meetsAllFault
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 import { failsSourcesLate, LATE_FAILURE_PARAMETERS } from './late-failures.js';
+import { LOST_CLAIM_PARAMETERS, losesClaims } from './lost-claims.js';
 
 const FAULTS = [
   'cutPath',
@@ -51,6 +52,7 @@ export type LabelFault =
   | 'failFirst'
   | 'failSources'
   | 'failUnderRead'
+  | 'loseStateUnderWrite'
   | 'stopDaemon'
   | 'stopResumer'
   | 'startPeers'
@@ -91,6 +93,8 @@ export interface LabelParameters extends LegParameters {
   readonly stopsResumers?: boolean;
   /** See `drawLateFailure`. */
   readonly failsSourcesLate?: boolean;
+  /** See `drawLostClaimFault`. */
+  readonly losesClaims?: boolean;
 }
 
 const STREAM = -1;
@@ -142,12 +146,14 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
         failsLoneLegs(seed) ||
         losesAllStates(seed) ||
         rebuildsWithoutNodes(seed) ||
-        failsSourcesLate(seed)
+        failsSourcesLate(seed) ||
+        losesClaims(seed)
       ? TARGET_REGION_COUNT
       : random.pick([3, 6, 12]);
-  // `create` makes both. A declaration can switch them off.
-  const directNodeIds = random.chance(0.85) ? nodeIds : [];
-  const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35) && !meetsRebuilds(seed);
+  // `create` makes both. A declaration can switch them off, but local reads only if the kernel lacks dm-delay.
+  const hotNodeIds = random.chance(0.85) ? nodeIds : [];
+  const directNodeIds = !clustered && isLaterSeries(seed) ? nodeIds : hotNodeIds;
+  const waitsForHeat = hotNodeIds.length > 0 && random.chance(0.35) && !meetsRebuilds(seed);
   const weighted = (name: LabelFault): LabelFault[] => Array(random.pick([0, 0, 1, 2])).fill(name);
   const world: LabelParameters = {
     ...{ kind: 'disk', clustered, nodeIds, regionCount, handlesErrors: true },
@@ -207,7 +213,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       ...[...FAULTS, clustered ? ('crash' as const) : ('move' as const)].flatMap(weighted),
     ],
     directNodeIds,
-    hotNodeIds: directNodeIds,
+    hotNodeIds,
     hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
     commandMsMax: random.pick([20, 200, 600]),
     ...(failsTargets(seed) && TARGET_PARAMETERS),
@@ -223,6 +229,8 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
         ...(seed % 3 > 0 && { directNodeIds: [], hotNodeIds: [], waitsForHeat: false }),
       }),
     ...(clustered && failsSourcesLate(seed) && LATE_FAILURE_PARAMETERS),
+    ...(losesClaims(seed) && LOST_CLAIM_PARAMETERS),
+    ...(losesClaims(seed) && !clustered && { directNodeIds: nodeIds }),
     ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),
     ...(clustered && meetsFounders(seed) && FOUNDER_PARAMETERS),
   };
@@ -253,7 +261,9 @@ export function describeLabelWorld(one: LabelParameters): string {
     one.witness === 'none' ? 'no witness' : `a ${one.witness} as witness`,
     ...(one.oldDataChance > 0 ? ['old data'] : []),
     ...(one.haveCaches ? ['volatile caches'] : []),
-    ...(one.directNodeIds.length > 0 ? ['direct reads and writes'] : []),
+    ...(one.directNodeIds.length > 0
+      ? [`direct reads${one.hotNodeIds.length > 0 ? ' and writes' : ''}`]
+      : []),
     ...(one.badSectorRate > 0 ? ['bad sectors'] : []),
     ...(one.cacheLossRate > 0 ? ['legs that fail one flush'] : []),
   ].join(', ');

@@ -1,4 +1,4 @@
-/** Planted bugs that the seeds of `drawStaleLegFault`, `drawAbsentNodeFault` and `drawLateFailure` find. */
+/** Planted bugs that let a stale leg be read, or start a mirror. */
 import { change, type Mutation } from '../mutate.js';
 import {
   EARLIER_FOUNDING_READ,
@@ -250,5 +250,33 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/legs/shared-reads.ts',
     find: 'refusal === null && !this.#isUsed(leg)',
     replace: 'false',
+  },
+  {
+    ...change('daemon/src/cluster/replicas/replica-host.ts', '() => this.#marksUnknown', '() => false'),
+    name: 'uncopied write: a region is copied under a write whose claim was lost',
+    seed: 108_595_034,
+    on: 'shared labels',
+  },
+  {
+    ...change('daemon/src/cluster/legs/leg-coordinator.ts', 'mayNeedCopies ||', ''),
+    name: 'uncopied write: the hint passes its region before the plan is known',
+    seed: 108_595_022,
+    on: 'shared labels',
+  },
+  {
+    ...change('cluster/src/node/leg-changes.ts', 'if (suspect.count === 0)', 'if (true)'),
+    name: 'stale leg: suspect regions stay in sync while a leg is added',
+    seed: 108_595_059,
+    on: 'shared labels',
+  },
+  {
+    ...change(
+      'daemon/src/local-failover/failed-legs.ts',
+      '#add(deviceNumber, false)',
+      '#add(deviceNumber, true)',
+    ),
+    name: 'a failed read makes a good leg stale after a restart',
+    seed: 211_595_155,
+    on: 'all faults and labels',
   },
 ];
