@@ -427,7 +427,7 @@ export class LegCoordinator {
     this.copyPlan = controls.copiesByDaemon && this.followsDirective ? plan : null;
     if (facts.directive !== null && parameters.labelled === true) this.lastPlan = this.copyPlan;
     const isHeld = controls.failsFlush && parameters.labelled === true;
-    this.heldPlan = isHeld && legs !== null && isCopying(legs) ? plan : null;
+    if (!isHeld || legs !== null) this.heldPlan = isHeld && legs !== null && isCopying(legs) ? plan : null;
     // The kernel keeps a hint for good, so it has to be low before the plan is known.
     const mayNeedCopies =
       parameters.labelled === true && (legs === null || (isCopying(legs) && trustsOthers(legs)));

@@ -30,8 +30,10 @@ export function restrictWrites(
   const isUnrecorded = directive === null || (directive.off === null && trustsOthers(directive.legs));
   controls.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
   controls.failsFlush = follower.state.missesLeg(directiveKey(directive));
+  // Queries wait for the directive, which says whether a leg lacks their region.
+  const awaitsLegs = directive === null && replica.operational && parameters.labelled === true;
   // A write to one leg would need no FLUSH.
-  controls.writesAllLegs = writesAll || controls.failsFlush;
+  controls.writesAllLegs = writesAll || (controls.failsFlush && !awaitsLegs);
   controls.readsAnyLeg = !report.isAhead && mayWriteAll({ ...facts, copiesByDaemon: false });
   return facts;
 }
