@@ -138,6 +138,26 @@ describe('the source of a copy in a labelled mirror', () => {
     await machine.powerCut();
   });
 
+  it('is either of them, also if no daemon sees the end of the table in which the third has failed', async () => {
+    const { rig, machine, restart } = await boot(['a', 'b', 'c'], 'leave');
+    const live = async () => (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
+    const states = async () => (await live())?.legs?.map(({ state }) => state);
+    await machine.run("echo 'resyncRateMax = 65536' >/etc/dmlog/singled.toml");
+    await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
+    await duringReload(machine, 'refresh m', async () => {
+      await rig.kill('c');
+      await rig.ctl('flush m', false);
+      await expect.poll(states, SLOW).not.toEqual(['complete', 'complete', 'complete']);
+      await rig.daemon.stop('SIGKILL');
+    });
+    await restart();
+    await machine.run(WRITE);
+    await expect.poll(states, SLOW).toContain('missing');
+    expect(await states()).toEqual(['complete', 'complete', 'missing']);
+    expect((await live())?.inSyncCount).toBeLessThan(22);
+    await machine.powerCut();
+  });
+
   it('is either of them, also if the first leg dies unnoticed just before a reload', async () => {
     const { rig, machine } = await boot(['a', 'b', 'c'], 'leave');
     const live = async () => (await rig.daemon.status()).logs.find(({ state }) => state === 'live');

@@ -13,10 +13,13 @@ const PAUSES_MS = [10, 200, 2000];
 /**
  * The first byte of a sector in which the legs differ and that is not being written, or null. A sector that
  * changes on any leg is under a write, which will reach all legs. Rejects if a leg cannot be read.
+ *
+ * @param pausesMs empty: nothing is being written.
  */
 export async function findDifference(
   legs: readonly ReadableLeg[],
   ranges: Iterable<Range>,
+  pausesMs: readonly number[] = PAUSES_MS,
 ): Promise<number | null> {
   const [early, late] = [readerOf(legs), readerOf(legs)];
   for (const range of ranges)
@@ -25,7 +28,7 @@ export async function findDifference(
       const differs = (part: Range): boolean => before.some((data) => !areEqual(data, before[0], part));
       const whole = { from: 0, length: piece.length };
       let sectors = differs(whole) ? piecesOf(whole, SECTOR_BYTES).filter(differs) : [];
-      for (const pauseMs of PAUSES_MS) {
+      for (const pauseMs of pausesMs) {
         if (sectors.length === 0) break;
         await sleep(pauseMs, { ref: false });
         const now = await late(piece);

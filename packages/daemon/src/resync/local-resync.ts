@@ -28,6 +28,7 @@ import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
+import { areSourcesEqual } from './equal-sources.js';
 import type { OnDemandInit } from './on-demand-rebuild.js';
 import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
 import { RebuildGate } from './rebuild-gate.js';
@@ -165,7 +166,9 @@ export class LocalResync {
       return subject;
     }
     const verdict = judgeRecord(disk.image, disk.parameters, subject.legs);
-    const record = isRead ? this.#trustedRecord(disk, subject) : null;
+    const record = isRead
+      ? (this.#trustedRecord(disk, subject) ?? (await this.#provenRecord(disk, subject)))
+      : null;
     const state = planResync(
       record,
       { ...subject, unproven: [...(this.#init.mirror.labelled?.unnamed ?? [])] },
@@ -231,6 +234,21 @@ export class LocalResync {
     // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
     // like a power cut: it takes from each leg only what no fsync has covered.
     return others.some(hasMetFailure) ? null : record;
+  }
+
+  /** The image's record of a labelled mirror, if a comparison shows that its complete legs are still equal. */
+  async #provenRecord(disk: DiskLog, subject: ImageSubject): Promise<ImageRecord | null> {
+    const { mirror, probe, otherTables } = this.#init;
+    const isReload = mirror.labelled !== undefined && otherTables().length > 0 && !disk.hasLostState;
+    const isTrusted = subject.doubt === null && subject.renewal === undefined;
+    const record = isReload && isTrusted ? readImageRecord(disk.image) : null;
+    if (record === null || probe === undefined) return null;
+    const { legs } = planResync(record, subject, true);
+    const sources = legs
+      .flatMap((at) => subject.devices?.[at] ?? [])
+      .map((leg) => ({ ...leg, staleSince: null, isNew: false }));
+    const access = { openLegs: this.#init.openLegs ?? openLegs, flush: probe.flush };
+    return (await areSourcesEqual(disk, sources, access)) ? record : null;
   }
 
   /** Call it while the record still has the sources as complete. Null: it is not known that they are. */
