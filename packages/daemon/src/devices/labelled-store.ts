@@ -325,8 +325,9 @@ class LabelledMirror implements LabelledLegs {
 
   async #numbers(): Promise<string[]> {
     const line = (await this.#findLine()) ?? this.#lastLine;
-    // A node may become the writer during the removal, and has never seen the table then. sysfs still has the legs.
-    return line === '' ? this.#heldNumbers() : [...new Set(legsIn(line).map(({ device }) => device))];
+    // A node may have to read the log during the removal, and has not seen its last table. sysfs still has the legs.
+    const held = line === '' || (this.#isShared && this.#isRemoved) ? await this.#heldNumbers() : [];
+    return [...new Set([...(line === '' ? [] : legsIn(line).map(({ device }) => device)), ...held])];
   }
 
   /** The legs of the live table and of the inactive one. */
