@@ -496,6 +496,12 @@ const STORY_SEEDS = [
   108_595_007,
   // The first leg fails reads while a reload stalls, and the daemon restarts. The other source stays complete.
   211_595_155,
+  // The end check of a drop finds no daemon. The survivors are equal, and stay complete.
+  2_611_595_118,
+  // A node's table has a pulled disk, and the group has no directive. No write reaches an uncopied region.
+  2_608_595_138,
+  // The writer's mirror is taken down as its first leg is pulled. It finds the log on the leg that came last.
+  2_708_000_032,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -11,7 +11,7 @@ export class BadSectors {
   readonly #spoilt = new Set<Disk>();
   /** The disk on which the last such fault has left no readable sector. */
   #unreadable: Disk | null = null;
-  /** singled has dropped that disk. It may be back since, and reads then go to another leg. */
+  /** The daemon has dropped that disk. It may be back since, and reads then go to another leg. */
   #wasDropped = false;
 
   constructor(site: MediaSite) {
@@ -54,7 +54,7 @@ export class BadSectors {
     );
   }
 
-  /** That disk still has no readable sector, or singled has dropped it for that. */
+  /** That disk still has no readable sector, or the daemon has dropped it for that. */
   get #countsAsDead(): boolean {
     const { hosts, parameters } = this.#site;
     const disk = this.#unreadable;
@@ -66,8 +66,8 @@ export class BadSectors {
   }
 
   get #isDropped(): boolean {
-    const { hosts, parameters } = this.#site;
-    if (this.#unreadable === null || parameters.clustered) return false;
+    const { hosts } = this.#site;
+    if (this.#unreadable === null) return false;
     return hosts[0]?.mapper.table?.paths.every(({ disk }) => disk !== this.#unreadable) === true;
   }
 

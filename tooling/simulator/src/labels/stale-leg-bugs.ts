@@ -279,4 +279,23 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 211_595_155,
     on: 'all faults and labels',
   },
+  {
+    ...change('daemon/src/resync/equal-sources.ts', 'return areEqual === true;', 'return false;'),
+    name: 'a drop whose end check finds no daemon makes equal legs stale',
+    seed: 2_611_595_118,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/cluster/legs/write-limits.ts', '&& !awaitsLegs', ''),
+    name: 'uncopied write: a node with a wrong table lets it pass without a directive',
+    seed: 2_608_595_138,
+    on: 'shared labels',
+    given: change('daemon/src/cluster/legs/leg-coordinator.ts', '!isHeld || legs !== null', 'true'),
+  },
+  {
+    ...change('daemon/src/devices/labelled-store.ts', ' || (this.#isShared && this.#isRemoved) ?', ' ?'),
+    name: 'a writer that is being removed looks for the log on the legs of an earlier table',
+    seed: 2_708_000_032,
+    on: 'shared labels',
+  },
 ];
