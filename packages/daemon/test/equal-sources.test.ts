@@ -1,21 +1,25 @@
 import type { LegIo, LegPlace } from '@dmlog/block-device/internal';
-import type { DiskLog, RecordedLeg } from '@dmlog/log';
+import type { DiskLog } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { areSourcesEqual } from '../src/resync/equal-sources.js';
 
 const REGION_BYTES = 4096;
-const LEGS = ['8:0', '8:16'].map((deviceNumber) => ({ deviceNumber, offsetSectors: 0 }) as RecordedLeg);
+const LEGS = ['8:0', '8:16'].map((deviceNumber) => ({ name: deviceNumber, deviceNumber, offsetSectors: 0 }));
 
 interface Faults {
   /** The second leg has other data there. */
   readonly differingRegion?: number;
-  readonly fails?: 'flush' | 'read';
+  readonly failsReads?: boolean;
   readonly hangs?: boolean;
 }
 
 /** Of eight regions, 2 and 7 are dirty. Returns the verdict, and the legs that are still open. */
-async function judge({ differingRegion = -1, fails, hangs = false }: Faults): Promise<[boolean, number]> {
+async function judge({
+  differingRegion = -1,
+  failsReads = false,
+  hangs = false,
+}: Faults): Promise<[boolean, number]> {
   const image = new Uint8Array(BITMAP_OFFSET + 512);
   image[BITMAP_OFFSET] = 0b0111_1011;
   const parameters = { regionCount: 8, regionSizeSectors: 8, targetSectors: 64 } as DiskLog['parameters'];
@@ -23,21 +27,16 @@ async function judge({ differingRegion = -1, fails, hangs = false }: Faults): Pr
   const legAt = (place: LegPlace, at: number): LegIo => ({
     place,
     read: async (target, position) => {
-      if (fails === 'read') throw new Error('EIO');
+      if (failsReads) throw new Error('EIO');
       target.fill(at === 1 && position === differingRegion * REGION_BYTES ? 1 : 0);
     },
     write: () => Promise.reject(new Error('a comparison writes nothing')),
     close: async () => void open--,
   });
-  const areEqual = await areSourcesEqual({ image, parameters }, LEGS, {
-    openLegs: async (places) => {
-      open += places.length;
-      return places.map(legAt);
-    },
-    flush: async () => {
-      if (hangs) await new Promise(() => {});
-      if (fails === 'flush') throw new Error('EIO');
-    },
+  const areEqual = await areSourcesEqual({ image, parameters }, LEGS, async (places) => {
+    if (hangs) await new Promise(() => {});
+    open += places.length;
+    return places.map(legAt);
   });
   return [areEqual, open];
 }
@@ -47,8 +46,7 @@ it.each<[Faults, boolean]>([
   [{ differingRegion: 3 }, true],
   [{ differingRegion: 2 }, false],
   [{ differingRegion: 7 }, false],
-  [{ fails: 'flush' }, false],
-  [{ fails: 'read' }, false],
+  [{ failsReads: true }, false],
 ])('legs count as equal only if they work, and their dirty regions are: %j', async (faults, areEqual) => {
   expect(await judge(faults)).toEqual([areEqual, 0]);
 });

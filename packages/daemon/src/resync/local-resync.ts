@@ -238,17 +238,17 @@ export class LocalResync {
 
   /** The image's record of a labelled mirror, if a comparison shows that its complete legs are still equal. */
   async #provenRecord(disk: DiskLog, subject: ImageSubject): Promise<ImageRecord | null> {
-    const { mirror, probe, otherTables } = this.#init;
+    const { mirror, otherTables } = this.#init;
     const isReload = mirror.labelled !== undefined && otherTables().length > 0 && !disk.hasLostState;
     const isTrusted = subject.doubt === null && subject.renewal === undefined;
     const record = isReload && isTrusted ? readImageRecord(disk.image) : null;
-    if (record === null || probe === undefined) return null;
-    const { legs } = planResync(record, subject, true);
-    const sources = legs
-      .flatMap((at) => subject.devices?.[at] ?? [])
-      .map((leg) => ({ ...leg, staleSince: null, isNew: false }));
-    const access = { openLegs: this.#init.openLegs ?? openLegs, flush: probe.flush };
-    return (await areSourcesEqual(disk, sources, access)) ? record : null;
+    if (record === null) return null;
+    const sources = planResync(record, subject, true).legs.flatMap((at) => subject.devices?.[at] ?? []);
+    const places = sources.flatMap(({ deviceNumber, ...leg }) =>
+      deviceNumber === null ? [] : { ...leg, deviceNumber },
+    );
+    if (places.length < sources.length) return null;
+    return (await areSourcesEqual(disk, places, this.#init.openLegs ?? openLegs)) ? record : null;
   }
 
   /** Call it while the record still has the sources as complete. Null: it is not known that they are. */

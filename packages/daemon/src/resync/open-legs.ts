@@ -30,7 +30,7 @@ function failingLeg(place: LegPlace, error: unknown): LegIo {
 }
 
 /** The legs that the table has, or null if a device number is not known. */
-export function placesOf({ devices, inTable }: Pick<RecordedLegs, 'devices' | 'inTable'>): LegPlace[] | null {
+export function placesOf({ devices, inTable }: RecordedLegs): LegPlace[] | null {
   const places = devices
     .slice(0, inTable)
     .flatMap(({ deviceNumber, ...leg }) => (deviceNumber === null ? [] : { ...leg, deviceNumber }));
