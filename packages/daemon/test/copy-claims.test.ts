@@ -135,6 +135,18 @@ it('all nodes know of lost claims until no region is given up, also after a relo
   expect([restarted.areLost, high.areLost, start(2).areLost]).toEqual([false, false, false]);
 });
 
+it('a skipped region is released, and no other node takes it for copied', () => {
+  const { state, start, deliver, ask } = group();
+  const [low, high] = [start(1), start(2)];
+  ask(low, 5);
+  low.skip(5);
+  deliver();
+  expect([low.isCopied(5), ask(high, 5), high.isCopied(5)]).toEqual([true, true, false]);
+  state.givenUp.count = 0;
+  deliver();
+  expect(low.isCopied(5)).toBe(false);
+});
+
 it('a full list loses its oldest region, unless the kernel may be writing that', () => {
   const full = Array.from({ length: 4096 }, (_, region) => region);
   expect([false, true].map((isMarked) => withCopied(full, 9999, () => isMarked)[0])).toEqual([1, 0]);

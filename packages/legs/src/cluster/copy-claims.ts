@@ -16,8 +16,8 @@ export const ClaimNote = z.object({
   /** The regions that this node's kernel may write, oldest first. The stale legs were offered each. */
   copied: z.array(z.number()),
   /**
-   * Some daemon has lost its list, and its kernel may still be writing those regions. So no region is copied any more,
-   * and {@link copied} also has regions that were only claimed. Each node repeats this until none is given up.
+   * Some daemon has lost its list, and its kernel may still be writing those regions. So no claimed region is copied
+   * any more. Each node repeats this until none is given up.
    */
   hasLostClaims: z.literal(true).optional(),
 });

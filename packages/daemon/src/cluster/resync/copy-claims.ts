@@ -20,6 +20,8 @@ export class CopyClaims {
   #heard = new Map<number, ClaimNote>();
   /** Also of the nodes whose daemons have left. Their kernels go on writing. */
   readonly #lastHeard = new Map<number, ClaimNote>();
+  /** Not in the note, because an older daemon would take them for copied. */
+  readonly #skipped = new Set<number>();
   #hasHeardOfLoss = false;
   #revision = -1;
 
@@ -36,7 +38,7 @@ export class CopyClaims {
 
   /** Whether this node's kernel may use the region. */
   isCopied(region: number): boolean {
-    return this.#own.copied.includes(region);
+    return this.#skipped.has(region) || this.#own.copied.includes(region);
   }
 
   /**
@@ -64,6 +66,12 @@ export class CopyClaims {
     this.#init.kept?.write(this.#own);
   }
 
+  /** The claimed region goes without its copy. Only while {@link areLost}. */
+  skip(region: number): void {
+    this.#skipped.add(region);
+    this.#setClaim(null);
+  }
+
   /** Call it after each step of the replica. */
   afterStep(): void {
     const { state, controls, mirror } = this.#init.replica;
@@ -71,6 +79,7 @@ export class CopyClaims {
     const hasClaims = this.#own.claim !== null || this.#own.copied.length > 0;
     const areNeeded = mirror !== 'suspended' && state?.givenUp.count !== 0;
     const areLost = this.#init.hasLostState() || (areNeeded && (this.areLost || this.#hasHeardOfLoss));
+    if (!areNeeded && this.#skipped.size > 0) this.#skipped.clear();
     if (areLost === this.areLost && (areNeeded || !hasClaims)) return;
     this.#announce({ ...(!areNeeded && { claim: null, copied: [] }), hasLostClaims: areLost || undefined });
     this.#init.kept?.write(areNeeded || areLost ? this.#own : null);

@@ -233,7 +233,7 @@ export class SharedCopier implements ServedCopier {
     const [region = null] = this.#queries.regions('unleased');
     const isDue = claims.claim(region);
     if (region === null || (isDue && !this.#skipsClaimed(this.#plan))) return region;
-    if (isDue) claims.copied(region);
+    if (isDue) claims.skip(region);
     if (claims.isCopied(region)) this.#queries.review();
     return null;
   }
