@@ -13,7 +13,7 @@ import {
   redeclare,
 } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
-import { type ProbedDevice, probeDevice } from '../devices/block-device.js';
+import { numberOrNull, type ProbedDevice, probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { isUp, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
@@ -81,7 +81,7 @@ export async function changeLegs(
       `${name}: all nodes have changed the legs${isDeclared ? `; copy ${fileOf(directory, name)} to the others` : ''}\n`,
     );
   if (change.new === undefined || !flags.wait) return ExitCode.OK;
-  return waitInSync(connection(), [uuid], flags, environment);
+  return waitInSync(connection(), [uuid], { ...flags, added: await numberOrNull(change.new) }, environment);
 }
 
 /** For a mirror of this machine alone. Returns the legs to declare. */

@@ -73,7 +73,7 @@ export async function changeLabelledLegs(
   await onAdded();
   if (old !== null) environment.out(`${name}: ${old.name} is no longer a leg\n`);
   if (device === null || !flags.wait) return ExitCode.OK;
-  return waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
+  return waitInSync(connect(), [line.log.uuid ?? name], { ...flags, added: device.number }, environment);
 }
 
 /**

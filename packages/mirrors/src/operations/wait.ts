@@ -24,19 +24,26 @@ const POLLS_PER_LEG_CHECK = 10;
 /** A failing leg stops the copy until the daemon has dropped it. The failover may take this many polls. */
 const FAILOVER_POLLS = 60;
 
-/**
- * `wait`: waits until all regions of the mirrors are in sync. Ends early if that cannot happen by itself.
- *
- * `leaving`: `major:minor` of a leg that is being replaced, and may fail meanwhile. The others must
- * also be on record as complete, which takes a flush.
- */
+/** Legs are named by `major:minor`. */
+interface Goal {
+  /**
+   * A leg that is being replaced, and may fail meanwhile. The others must also be on record as complete, which takes
+   * a flush.
+   */
+  readonly leaving?: string;
+  /** A leg that was just added. Once it is complete, no missing leg is awaited. */
+  readonly added?: string | null;
+}
+
+/** `wait`: waits until all regions of the mirrors are in sync. Ends early if that cannot happen by itself. */
 export async function waitInSync(
   connection: Connection,
   names: readonly string[],
-  { timeout, leaving }: { readonly timeout: number; readonly leaving?: string },
+  { timeout, ...goal }: Goal & { readonly timeout: number },
   environment: MirrorEnvironment,
 ): Promise<number> {
   const { dmsetup, out, signal, display = null } = environment;
+  const { leaving } = goal;
   const first = (await connection.status()).status.logs;
   const chosen = names.length === 0 ? first : await namedLogs(first, names, dmsetup);
   const uuids = new Set(chosen.map(({ uuid }) => uuid));
@@ -49,7 +56,7 @@ export async function waitInSync(
       const all = (await connection.status()).status.logs;
       const logs = all.filter(({ uuid }) => uuids.has(uuid));
       requireAll(uuids, logs);
-      const waiting = logs.filter((log) => !isInSync(log, leaving));
+      const waiting = logs.filter((log) => !isInSync(log, goal));
       if (poll % POLLS_PER_LEG_CHECK === 0 || waiting.length === 0) {
         const mirrors = await mirrorsOf(environment, all, uuids, waiting.length === 0);
         requireLegs(
@@ -78,12 +85,17 @@ export async function waitInSync(
   return ExitCode.OK;
 }
 
-const isInSync = (log: LogStatus, leaving: string | undefined): boolean =>
+const isInSync = (log: LogStatus, { leaving, added }: Goal): boolean =>
   log.state === 'live' &&
   knowsRegions(log) &&
-  (leaving === undefined ? missingOf(log).length === 0 : areOthersComplete(log, leaving)) &&
+  (leaving === undefined
+    ? missingOf(log).length === 0 || isComplete(log, added)
+    : areOthersComplete(log, leaving)) &&
   conditionOf(log).text !== 'in doubt' &&
   log.inSyncCount >= log.regionCount;
+
+const isComplete = ({ legs = [] }: LogStatus, leg: Goal['added']): boolean =>
+  leg != null && legs.some(({ state, deviceNumber }) => state === 'complete' && deviceNumber === leg);
 
 const areOthersComplete = ({ legs = [] }: LogStatus, leaving: string): boolean =>
   legs.every(({ state, deviceNumber }) => state === 'complete' || deviceNumber === leaving);
