@@ -112,7 +112,9 @@ export function commandLine(context: Environment, done: (exitCode: number) => vo
     program.command('status', { isDefault: true }),
     async (_args, flags: StatusFlags & { wait?: number }, connect) =>
       status(
-        flags.wait === undefined ? connect() : await waitForDaemon(connect, flags.wait, environment.signal),
+        flags.wait === undefined
+          ? connect()
+          : (await waitForDaemon(connect, flags.wait, environment.signal)).connection,
         flags,
         environment,
       ),

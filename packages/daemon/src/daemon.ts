@@ -413,6 +413,7 @@ class Daemon implements RunningDaemon {
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       labelVersion: LABEL_VERSION,
       growsLabels: true,
+      guardsFirstWrites: true,
       copiesLogs: true,
       refusals: [...this.#constructs.refusals.list],
       ...(this.#stateFiles?.all.length ? { legNotes: this.#stateFiles.all } : {}),

@@ -128,7 +128,13 @@ export {
   TAIL_BYTES,
   writtenAtOf,
 } from './labels/layout.js';
-export { type EpochStore, type FoundLog, LogCopies, type ReadLog } from './labels/log-copies.js';
+export {
+  type EpochChange,
+  type EpochStore,
+  type FoundLog,
+  LogCopies,
+  type ReadLog,
+} from './labels/log-copies.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
 export {
   blankLabel,

@@ -39,6 +39,12 @@ describe('a label', () => {
     expect(readLabel([null, slotOf(FIRST)])).toEqual({ kind: 'label', label: FIRST, slot: 1 });
   });
 
+  it('says behind its name whether first writes are guarded, where an older program reads nothing', () => {
+    const guarded = { ...FIRST, guardsFirstWrites: true };
+    expect(slotOf(guarded)).toEqual(slotOf(FIRST, (bytes) => bytes.fill(1, 327, 328)));
+    expect(readLabel([slotOf(guarded)])).toMatchObject({ label: guarded });
+  });
+
   it('is that of the later slot, unless that is torn', () => {
     const later = slotOf({ ...FIRST, sequence: 8 });
     expect(readLabel([later, slotOf(FIRST)])).toMatchObject({ slot: 0 });

@@ -44,6 +44,13 @@ async function newCopies(known?: Label, site: Partial<CopiesAccess> = {}): Promi
   );
 }
 
+/** Writes the clean bits of all eight regions. */
+async function writeBits(copies: LogCopies, clean: number, earlier?: Uint8Array): Promise<void> {
+  const image = (earlier ?? (await copies.read()).image).slice();
+  image[BITMAP_OFFSET] = clean;
+  await copies.write(image, [0, image.byteLength], 1);
+}
+
 it('a log that could not be read leaves all regions dirty, and the first leg of its table complete', async () => {
   const copies = await newCopies();
   await copies.writeWithoutRecord(ALL_DIRTY, LEGS[1] as string, 7);
@@ -154,6 +161,34 @@ it.for([
     expect([copies.written?.count, isCleanIn(image, 7)]).toEqual([count, !mayBeOutdated]);
   },
 );
+
+it('a forced start doubts only the written regions of legs whose daemon has guarded first writes', async () => {
+  const copies = await newCopies();
+  await copies.beginEpoch({ guardsFirstWrites: true });
+  for (const clean of [0xfe, 0xff]) await writeBits(copies, clean);
+  await copies.beginEpoch({ isForced: true, mayBeOutdated: true, guardsFirstWrites: false });
+  expect([(await copies.read()).image[BITMAP_OFFSET], copies.written?.count]).toEqual([0xfe, 1]);
+  await copies.beginEpoch({ isForced: true, mayBeOutdated: true });
+  expect(copies.written?.count, 'after an older daemon').toBe(8);
+});
+
+it('the log is ahead of a leg from the first region that its copy misses until it has a copy again', async () => {
+  const [sound, weak] = (await Promise.all(LEGS.map((leg) => newLeg(leg)))) as [RawDisk, RawDisk];
+  let works = true;
+  const write: RawDisk['write'] = (...args) =>
+    works ? weak.write(...args) : Promise.reject(new Error('EIO'));
+  const open = async () => ({ ...weak, write });
+  const copies = await newCopies(undefined, { openLegs: async () => [sound, await open()], open });
+  const { image } = await copies.read();
+  const isAheadAfter = (clean: number) => writeBits(copies, clean, image).then(() => copies.isAheadOfLeg);
+  expect(await isAheadAfter(0xfe)).toBe(false);
+  works = false;
+  expect([await isAheadAfter(0xff), await isAheadAfter(0xfe)]).toEqual([false, false]);
+  expect([await isAheadAfter(0xfc), await isAheadAfter(0xff)]).toEqual([true, true]);
+  works = true;
+  copies.retryFailed();
+  expect(await isAheadAfter(0xfe)).toBe(false);
+});
 
 it('a first write without a leg never leaves its region written and clean', async () => {
   const disk = await newLeg(LEGS[0] as string);

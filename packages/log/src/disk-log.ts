@@ -178,6 +178,18 @@ export class DiskLog extends CoreLog {
     this.#legRecord.awaitsVerdict = awaits;
   }
 
+  /**
+   * While this is set, each FLUSH fails, although its marks are stored (rule: no first write beside a failed copy).
+   * Set it before {@link written}.
+   */
+  get isAheadOfLeg(): boolean {
+    return this.#core.isAheadOfLeg;
+  }
+
+  set isAheadOfLeg(isAhead: boolean) {
+    this.#core.isAheadOfLeg = isAhead;
+  }
+
   /** The log's own bitmaps. They must not be changed. */
   get bitmaps(): { readonly inSync: RegionBitmap; readonly clean: RegionBitmap } {
     return { inSync: this.inSync, clean: this.clean };

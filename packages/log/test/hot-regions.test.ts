@@ -1,4 +1,4 @@
-import { RequestType as R } from '@dmlog/protocol';
+import { Errno, RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import { parseConstructor } from '../src/index.js';
 import { resumed, TestHost } from './host.js';
@@ -37,6 +37,17 @@ describe('hot regions', () => {
     expect([host.disk.isLazy(3), host.log.needsTick]).toEqual([false, false]);
     host.keepHot([4, 5]);
     expect(staysDirty(host)).toEqual([4]);
+  });
+
+  it('are not durable while the log is ahead of a leg, and no FLUSH succeeds', () => {
+    const host = start();
+    host.disk.isAheadOfLeg = true;
+    host.keepHot([2, 3]);
+    host.ask(R.MARK_REGION, 9);
+    const flushes = [host.later(R.FLUSH), host.later(R.FLUSH)];
+    expect(flushes.map(({ errno }) => errno)).toEqual([Errno.EIO, Errno.EIO]);
+    expect([host.disk.areHotMarksDurable, host.disk.hasFailedFlush]).toEqual([false, true]);
+    expect(staysDirty(host)).toEqual([2, 9]);
   });
 
   it('stay dirty after that while the kernel has them marked', () => {

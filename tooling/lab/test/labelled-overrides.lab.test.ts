@@ -1,13 +1,12 @@
 import type { DaemonStatus } from '@dmlog/control';
-import { describe, expect, it, onTestFailed } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { disk } from '../src/index.js';
-import { DATA_AT, FINE_GRAINED, LabelledRig, withoutReloads } from './labelled-rig.js';
+import { LabelledRig } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 const lab = useLab();
 
-const MIB = 1 << 20;
 const DECLARATION = '/etc/dmlog/mirrors.d/m.toml';
 const LOADS_MODULES = 'command -v modprobe >/proc/sys/kernel/modprobe';
 const LOADS_NO_MODULES = 'echo /bin/false >/proc/sys/kernel/modprobe';
@@ -40,32 +39,6 @@ describe('a local labelled mirror', () => {
     await machine.run('modprobe dm-delay');
     expect((await rig.ctl('adjust m')).stdout).toBe('m: direct reads are on\n');
     await expect.poll(hasDirectReads, SLOW).toEqual([true]);
-    await machine.powerCut();
-  });
-
-  it('copies after a forced start what its source took while its copy of the log failed', async () => {
-    const [a, b, c] = [disk('16M'), disk('16M'), disk('16M')];
-    const rig = await LabelledRig.boot(lab(), { a, b, c }, FINE_GRAINED);
-    const { machine } = rig;
-    onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
-    const blockOf = (leg: typeof a): Buffer => leg.read(DATA_AT + 8 * MIB, 4096);
-    await rig.wrap('a', 'b');
-    await rig.ctl('create m /dev/mapper/a /dev/mapper/b');
-    await withoutReloads(machine, async () => {
-      await rig.killPart('a', 'log');
-      await machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=2048 oflag=direct');
-    });
-    await rig.becomes('complete', 'missing');
-    await rig.ctl('down m');
-    await rig.kill('b');
-    await rig.heal('a');
-    // The kernel writes a leg until the reload.
-    expect(blockOf(a).some((byte) => byte !== 0)).toBe(true);
-    expect(JSON.parse((await rig.ctl('examine /dev/mapper/a --json')).stdout).writtenRegions).toBe(0);
-
-    await rig.ctl('up m --force --wait 0');
-    await rig.ctl(`leg add m ${machine.device('c')}`);
-    await expect.poll(() => blockOf(c).equals(blockOf(a)), SLOW).toBe(true);
     await machine.powerCut();
   });
 });

@@ -30,8 +30,6 @@ const FORCED = {
     'Only the runtime state knows where such a kernel writes without a mark. If that is lost too, all regions count as written.',
   'separate-marks':
     'Without `integrated_flush` the kernel does not repeat marks that a daemon has lost before their FLUSH. All regions count as written.',
-  'outdated-log':
-    'The kernel writes a leg until the reload, also after its copy of the log has failed. So all regions count as written after a forced start.',
   'no-dm-delay':
     "A kernel that lacks this required module has no direct reads. It reads a region under a write without asking, also from a rebuild's failed target. Only the first series has such kernels.",
   'default-leg-read':
@@ -47,6 +45,8 @@ const OPEN = {
   'log-fails-at-start':
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
+  'only-holder':
+    'A founder waits only 10 s for a node that has the mirror up and no daemon. So the daemon of the only such node does not stay down.',
   'failed-target':
     "In a local bare mirror, only the first leg is complete after a rebuild's target has failed. Reads fail if that leg dies too.",
   'unrecorded-legs':

@@ -8,6 +8,7 @@ import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import { LABEL_BUGS } from './labels/bugs.js';
 import { COPIER_BUGS } from './labels/copier-bugs.js';
+import { FIRST_WRITE_BUGS } from './labels/first-write-bugs.js';
 import { STALE_LEG_BUGS } from './labels/stale-leg-bugs.js';
 import { type Mutation, UNCHECKED_ENDS, WITHOUT_WAIT } from './mutate.js';
 
@@ -56,8 +57,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 11,
     file: 'packages/log/src/disk/image-writes.ts',
     on: 'one machine',
-    find: 'if (covered && !shadow.isWritingMarks) return effects.ack();',
-    replace: 'if (covered || shadow.isWriting) return effects.ack();',
+    find: 'if (covered && !shadow.isWritingMarks)',
+    replace: 'if (covered || shadow.isWriting)',
   },
   {
     name: 'answer FLUSH at own delivery',
@@ -371,5 +372,6 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...HOT_BUGS,
   ...LABEL_BUGS,
   ...COPIER_BUGS,
+  ...FIRST_WRITE_BUGS,
   ...STALE_LEG_BUGS,
 ];

@@ -7,6 +7,12 @@ export const EARLIER_FOUNDING_READ = change(
   'this.#isReconnect',
 );
 
+export const UNGUARDED_FIRST_WRITES = change(
+  'legs/src/labels/log-copies.ts',
+  'session?.hasNewRegions === true &&',
+  'session !== null && false &&',
+);
+
 export const UNCONFIRMED_DROPS = change(
   'legs/src/labels/log-copies.ts',
   'if (leaves) await this.#propose(session.label);',

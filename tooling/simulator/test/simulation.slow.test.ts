@@ -502,6 +502,12 @@ const STORY_SEEDS = [
   2_608_595_138,
   // The writer's mirror is taken down as its first leg is pulled. It finds the log on the leg that came last.
   2_708_000_032,
+  // A leg fails a first mark, or its join, and works again in time for the write.
+  107_500_003, 108_500_002, 2_911_520_004, 3_012_500_061,
+  // clusterd loses its state under the table of a forced start.
+  2_912_500_025,
+  // A used disk misses a first mark, and two daemons die before its drop. The region stays dirty.
+  3_111_505_181,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -42,7 +42,10 @@ export function addDeclaredCommands(program: Command, add: Add, environment: Env
     .option(...all)
     .option(...wait, number)
     .option(...force)
-    .option('--from <leg>', 'this leg is right: copy it in full to the others, and lose what only they have')
+    .option(
+      '--from <leg>',
+      'this leg is right: copy all its data to the others, and lose what only they have',
+    )
     .option('--shrink', 'cut a clustered mirror to its declared size')
     .option('--take-over', 'the machine or cluster that the labels name does not use the mirror any more')
     .option(...dryRun);

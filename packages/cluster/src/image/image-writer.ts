@@ -81,6 +81,11 @@ export class ImageWriter {
   deviceStatus: 'A' | 'D' = 'A';
   /** The writer is about to transfer its role: no write is begun. */
   paused = false;
+  /**
+   * While this is set, each node's FLUSH fails, although its marks are stored (rule: no first write beside a failed
+   * copy). Set it before {@link written} and {@link imageRead}.
+   */
+  isAheadOfLeg = false;
   readonly everDirty = new WrittenRegions();
   readonly outage = new ImageOutage();
   /** The position up to which marks were reported as durable without being written. */
@@ -287,6 +292,7 @@ export class ImageWriter {
       this.#image = null;
       this.#knowsAll = false;
       this.#nextCheckMs = 0;
+      this.isAheadOfLeg = false;
       this.record.leave();
       this.#deviceWorks();
       return;
@@ -487,7 +493,8 @@ export class ImageWriter {
     const waives = this.#waives;
     if (waives) this.#waived = member.state?.position ?? 0;
     const marks = waives ? this.#waived : (this.buffer?.marks ?? member.disk.marks);
-    const failed = this.outage.policy === 'fail' ? this.#failed : 0;
+    const unwritable = this.outage.policy === 'fail' ? this.#failed : 0;
+    const failed = this.isAheadOfLeg ? (member.state?.position ?? 0) : unwritable;
     const clears = this.buffer?.clears ?? member.disk.clears;
     const known = member.disk;
     if (marks === known.marks && clears === known.clears && failed === known.failed) return;

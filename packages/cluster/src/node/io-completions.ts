@@ -1,3 +1,4 @@
+import { RegionBitmap } from '@dmlog/bitmap';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { EntryType, entry } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
@@ -39,6 +40,7 @@ export class IoCompletions {
       } else if (found !== undefined) {
         // Another state may have been chosen while the image was read.
         if (member.phase !== 'founding') writer.forget();
+        if (found !== null && subject === null) this.#addUnwritten(found);
         member.found(found);
       } else if (untouched !== undefined) {
         member.compared(untouched);
@@ -48,6 +50,16 @@ export class IoCompletions {
         writer.adoptAfter(core.submit(entries));
       }
     });
+  }
+
+  /** A table that reconnects has no subject to name these regions, and may have `sync`. */
+  #addUnwritten(clean: RegionBitmap): void {
+    const written = this.#core.controls.writtenOnImage();
+    if (written === null) return;
+    const unwritten = new RegionBitmap(clean.regionCount);
+    unwritten.fill(true);
+    unwritten.andNot(written);
+    clean.or(unwritten);
   }
 
   written(errno: number, effects: ClusterEffects): void {

@@ -49,7 +49,7 @@ export class KernelRequests {
 
   flush(seq: number, port: number, effects: ClusterEffects): void {
     const core = this.#core;
-    if (core.image?.refused === true || core.controls.failsFlush) {
+    if (core.image?.refused === true || core.controls.failsFlush || this.#isImageAheadOfLeg) {
       this.#lifecycle.flushFailed = true;
       return effects.fail(Errno.EIO);
     }
@@ -62,6 +62,13 @@ export class KernelRequests {
       if (commits.wait(seq, port)) effects.later();
     } else if (core.operational) effects.ack();
     else this.#group.stall(seq, port, effects);
+  }
+
+  /** The writer has stored all marks, and fails them all the same. See `ImageWriter.isAheadOfLeg`. */
+  get #isImageAheadOfLeg(): boolean {
+    const { member, parameters } = this.#core;
+    if (parameters.labelled !== true || member?.operational !== true) return false;
+    return member.disk.failed > 0 && member.disk.failed === member.disk.marks;
   }
 
   /** No writer has confirmed yet that the image belongs to this history. */

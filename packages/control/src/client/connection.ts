@@ -112,13 +112,12 @@ export async function waitForDaemon(
   connect: () => Connection,
   seconds: number,
   signal: AbortSignal,
-): Promise<Connection> {
+): Promise<{ readonly connection: Connection; readonly status: DaemonStatus }> {
   const isTransient = (error: unknown): boolean =>
     ['ERR_CONTROL_NOT_RUNNING', 'ERR_CONTROL_TIMEOUT'].includes(systemCode(error));
-  const attempt = async (): Promise<Connection> => {
+  const attempt = async () => {
     const connection = connect();
-    await connection.status();
-    return connection;
+    return { connection, status: (await connection.status()).status };
   };
   return retryOn(isTransient, attempt, seconds * 1000, { pollMs: ATTEMPT_MS, signal });
 }

@@ -135,6 +135,11 @@ class LabelledMirror implements LabelledLegs {
     return this.copies.failedLegs;
   }
 
+  /** Other tables would fail the writes, or let them pass. */
+  get isAheadOfLeg(): boolean {
+    return this.copies.isAheadOfLeg && this.afterFailedFlush === 'holds';
+  }
+
   retryFailed(): void {
     this.copies.retryFailed();
   }

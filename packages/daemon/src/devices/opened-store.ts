@@ -146,6 +146,8 @@ export interface LabelledLegs {
   onFailed: (deviceNumber: string) => void;
   /** The identities of such legs, also of those that only the next table will have. */
   readonly failedLegs: readonly string[];
+  /** See `LogCopies.isAheadOfLeg`. */
+  readonly isAheadOfLeg?: boolean;
   /** See `CopiesAccess.onUnprepared`. A cluster sets it, because a reload may keep a failed leg there. */
   onUnprepared?: (identities: readonly string[], regions: readonly number[]) => void;
   /** See `LogCopies.retryFailed`. */

@@ -443,6 +443,7 @@ export class ServedLog implements Served, IoTable {
     return new Promise((resolve) => {
       this.#io.read(disk.image, read, (errno) => {
         if (holder === undefined) this.#io.missedLetters();
+        disk.isAheadOfLeg = this.store?.labelled?.isAheadOfLeg === true;
         this.#step((effects) => disk.imageRestored(errno, effects));
         if (mirror !== undefined) this.#mirrorLegs.recordOwner(mirror);
         this.#inspectTable();
@@ -608,6 +609,7 @@ export class ServedLog implements Served, IoTable {
       (errno) => {
         // A FLUSH waits for this, so it avoids the closure that `#step` would need.
         this.#effects.reset();
+        disk.isAheadOfLeg = this.store?.labelled?.isAheadOfLeg === true;
         (this.#start ?? disk).written(errno, this.#effects);
         this.#perform(this.#effects);
         this.#mirrorLegs.written();

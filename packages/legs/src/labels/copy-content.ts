@@ -41,6 +41,8 @@ export interface CopyChange {
   readonly pieces: readonly Piece[];
   /** Regions that are about to get their first write. */
   readonly fresh: readonly number[];
+  /** Some region counts as written from now on. */
+  readonly hasNewRegions: boolean;
 }
 
 /** What `LogCopies` keeps equal on all its disks. {@link CopyContent} says what the members mean. */
@@ -220,7 +222,9 @@ export class CopyContent {
   apply(image: Uint8Array, runs: readonly number[], count: number, isMarked: IsMarked): CopyChange {
     const pieces: Piece[] = [];
     const fresh: number[] = [];
+    let hasNewRegions = false;
     const onNew = (region: number): void => {
+      hasNewRegions = true;
       if (isMarked(region)) fresh.push(region);
     };
     for (let run = 0; run < count; run++) {
@@ -230,7 +234,7 @@ export class CopyContent {
       pieces.push(this.#imagePiece(from, to));
       this.#recordDirty(from, to, onNew);
     }
-    return { pieces, fresh };
+    return { pieces, fresh, hasNewRegions };
   }
 
   /** Finds the regions in these bytes of the image that are dirty for the first time. */

@@ -25,6 +25,8 @@ export interface Session {
   readonly failed: Map<string, unknown>;
   /** The labels of the members that were dropped since the last settled epoch. */
   dropped: Label[];
+  /** Regions may have become written since all wanted legs last had a copy. */
+  hasNewRegions: boolean;
 }
 
 /** Before any other write: a clear must not overtake the bit that says that its region was written. */
@@ -51,6 +53,7 @@ export function hasOnlyWanted({ content, copies, failed, wanted }: Session, acce
 /** The record may have changed. A leg that it does not want is not written any more. */
 export async function updateWanted(session: Session, access: CopiesAccess): Promise<void> {
   const wanted = access.wanted?.(session.label) ?? wantedOf(session.content.record);
+  session.hasNewRegions ||= wanted.some((id) => !session.wanted.includes(id));
   session.wanted = wanted;
   for (const id of session.failed.keys()) if (!wanted.includes(id)) session.failed.delete(id);
   await dropCopies(session, (copy) => !wanted.includes(idOf(copy)));
@@ -117,6 +120,9 @@ export function hasItsMembers({ label, copies, wanted, failed }: Session): boole
     wanted.every((id) => ids.includes(id) || failed.has(id))
   );
 }
+
+export const lacksCopy = ({ copies, wanted }: Session): boolean =>
+  wanted.some((id) => !copies.some((copy) => idOf(copy) === id));
 
 /** Whether a wanted leg that `image` keeps in the table has no copy, and was not tried yet. */
 export function lacksTableLeg({ copies, wanted, failed }: Session, image: Uint8Array): boolean {

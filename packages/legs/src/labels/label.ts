@@ -38,6 +38,7 @@ const AT = {
   owner: 120,
   ownerName: 136,
   name: 200,
+  epochFlags: 327,
   cluster: 328,
   keptTags: 392,
   clusterNodes: 488,
@@ -45,12 +46,13 @@ const AT = {
   tags: 2048,
 } as const;
 const OWNER_NAME_BYTES = 64;
-const NAME_BYTES = 128;
+const NAME_BYTES = 127;
 const CLUSTER_BYTES = 64;
 const KEPT_BYTES = 12;
 const LISTED_BYTES = 24;
 const CLUSTERED = 1;
 const OLD_DATA = 2;
+const GUARDS_FIRST_WRITES = 1;
 /** A name becomes that of a device and of a file. */
 const NAME = /^[\w#+:=@][\w#+\-.:=@]*$/;
 const STATES = ['out', 'member', 'leaving'] as const;
@@ -83,6 +85,11 @@ export interface Label extends Layout {
   /** Tags that have left {@link tags}, of the last epochs of legs that are out. The newest first. */
   readonly keptTags?: readonly { readonly epoch: number; readonly tag: string }[];
   readonly legs: readonly ListedLeg[];
+  /**
+   * The daemon of this epoch lets no first write reach a leg whose copy is out. So this leg's copy knows all regions
+   * that it has data in, even if the mirror went on without it. An older program clears this.
+   */
+  readonly guardsFirstWrites?: boolean;
   /**
    * The witness, which records each leg that leaves: {@link witnessDevice}, or the machine that keeps a file.
    */
@@ -156,6 +163,7 @@ function decodeFields(bytes: Uint8Array): Label | null {
     ...(clusterNodes.length === 0 ? {} : { clusterNodes }),
     ...(cluster === '' ? {} : { cluster }),
     ...(keptTags.length === 0 ? {} : { keptTags }),
+    ...((data.getUint8(AT.epochFlags) & GUARDS_FIRST_WRITES) === 0 ? {} : { guardsFirstWrites: true }),
     mirror,
     leg,
     name: textAt(bytes, AT.name, NAME_BYTES),
@@ -197,6 +205,7 @@ export function encodeLabel(target: Uint8Array, label: Label): void {
   putHex(target, AT.owner, label.owner?.id ?? '');
   putText(target, AT.ownerName, OWNER_NAME_BYTES, printable(label.owner?.name ?? ''));
   putText(target, AT.name, NAME_BYTES, label.name);
+  data.setUint8(AT.epochFlags, label.guardsFirstWrites === true ? GUARDS_FIRST_WRITES : 0);
   putText(target, AT.cluster, CLUSTER_BYTES, label.cluster ?? '');
   for (const [i, node] of (label.clusterNodes ?? []).entries())
     data.setUint32(AT.clusterNodes + 4 * i, node, true);

@@ -60,6 +60,7 @@ export async function loadSession(access: CopiesAccess, options: LoadOptions): P
       wanted,
       failed: new Map(),
       dropped: [],
+      hasNewRegions: true,
     };
   } catch (error) {
     await closeAll(disks);

@@ -13,6 +13,7 @@ import {
   hasOnlyWanted,
   idOf,
   join,
+  lacksCopy,
   lacksTableLeg,
   noCopy,
   onEach,
@@ -58,9 +59,11 @@ export interface EpochChange {
   readonly lengthSectors?: number;
   /** Legs leave even if the witness cannot be written. */
   readonly isForced?: boolean;
+  /** See `Label`. Default: true in a daemon, and otherwise as before. */
+  readonly guardsFirstWrites?: boolean;
   /**
    * The mirror may have gone on without these copies. A leg whose copy is out takes data until its table ends, so
-   * all regions become dirty first (rule: ever dirty means written).
+   * all regions that it can have data in become dirty first.
    */
   readonly mayBeOutdated?: boolean;
 }
@@ -127,6 +130,15 @@ export class LogCopies {
   /** As of the last write: the legs that the record has in the table, and whose copies are out. */
   get failedLegs(): string[] {
     return [...(this.#session?.failed.keys() ?? [])];
+  }
+
+  /**
+   * As of the last write: a leg of the table may not know of a region that its other copies call written. No FLUSH
+   * may succeed then (rule: no first write beside a failed copy).
+   */
+  get isAheadOfLeg(): boolean {
+    const session = this.#session;
+    return session?.hasNewRegions === true && lacksCopy(session);
   }
 
   /** The next write tries those legs again. */
@@ -297,7 +309,7 @@ export class LogCopies {
   /** Begins an epoch. Clones from before it are old copies afterwards. */
   beginEpoch(change: EpochChange): Promise<Label> {
     return this.#enqueue(false, async (session) => {
-      await (change.mayBeOutdated === true ? this.#dirtyAll(session) : repair(session));
+      await (change.mayBeOutdated === true ? this.#doubtData(session) : repair(session));
       await this.#change(session, change);
       return session.label;
     });
@@ -369,6 +381,11 @@ export class LogCopies {
     return this.#access.onFailed !== undefined;
   }
 
+  /** A daemon heeds {@link isAheadOfLeg}. Log devices hold no data. */
+  get #guardsFirstWrites(): boolean {
+    return this.#isInUse && this.#access.wanted === undefined;
+  }
+
   /** The label that the witness of `label` has. Null: there is none, or it cannot be read. */
   witnessOf(label: Label): Promise<Label | null> {
     return this.#witnesses.labelOf(label);
@@ -383,9 +400,11 @@ export class LogCopies {
     isMarked: IsMarked,
   ): Promise<void> {
     if (session.repairs.length > 0) await repair(session);
+    session.hasNewRegions &&= lacksCopy(session);
     const due = session.content.takeDue(image, runs, count);
     if (due.length > 0) await writeCopies(session, due);
-    const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
+    const { pieces, fresh, hasNewRegions } = session.content.apply(image, runs, count, isMarked);
+    session.hasNewRegions ||= hasNewRegions;
     if (runs[0] === 0 && !hasOnlyWanted(session, this.#access)) await updateWanted(session, this.#access);
     // First: a region that any copy calls written is never made equal again, whatever ends this write.
     const prepares = fresh.length > 0 && session.copies.some(this.#firstWrites.isUsed);
@@ -403,10 +422,16 @@ export class LogCopies {
     if (prepares && session.copies.length === 0 && !session.label.isClustered) throw noCopy(session);
   }
 
-  #dirtyAll(session: Session): Promise<void> {
-    const { image } = session.content;
+  /** Makes the written regions dirty, or all regions if an older daemon may have let first writes pass. */
+  #doubtData(session: Session): Promise<void> {
+    const { image, written } = session.content;
     const dirty = new Uint8Array(image.byteLength);
     dirty.set(image.subarray(0, BITMAP_OFFSET));
+    if (written !== null && session.label.guardsFirstWrites === true)
+      dirty.set(
+        written.bytes.map((bits, i) => ~bits & (image[BITMAP_OFFSET + i] ?? 0)),
+        BITMAP_OFFSET,
+      );
     return this.#store(session, dirty, [0, dirty.byteLength], 1, () => false);
   }
 
@@ -436,6 +461,8 @@ export class LogCopies {
   ): Promise<boolean> {
     const { owner = session.label.owner, claim, isForced = false } = change;
     const { lengthSectors = session.label.lengthSectors } = change;
+    const { guardsFirstWrites = this.#guardsFirstWrites || session.label.guardsFirstWrites === true } =
+      change;
     const members = session.copies.map(idOf);
     const leaves = absentOf(session.label, members).length > 0;
     // The disks were moved, and this leg has failed before it could learn that.
@@ -450,6 +477,7 @@ export class LogCopies {
         ...nextEpoch(session.label, members, witness, this.#access.newTag(), keeps),
         lengthSectors,
         owner,
+        guardsFirstWrites,
         ...claim,
       };
       session.label = label;

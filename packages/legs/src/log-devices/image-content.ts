@@ -79,7 +79,7 @@ export class ImageContent implements LogContent {
       this.image.set(image.subarray(from, to), from);
       pieces.push(this.#piece(from, to));
     }
-    return { pieces, fresh: [] };
+    return { pieces, fresh: [], hasNewRegions: false };
   }
 
   #piece(from: number, to: number): Piece {

@@ -29,6 +29,8 @@ export class DiskCore {
    * record, so it has to begin the RESUME anew.
    */
   awaitsRecord = false;
+  /** See `DiskLog.isAheadOfLeg`. */
+  isAheadOfLeg = false;
   /** The log's own bitmaps, once it has taken them. */
   inSync = new RegionBitmap(0);
   clean = new RegionBitmap(0);

@@ -19,6 +19,8 @@ export class ImageWrites {
   readonly #waitNext = new Waiters();
   /** The write that has the marks of the last {@link writeHotMarks}. Null: they are on stable media. */
   #hotMarks: 'current' | 'next' | null = null;
+  /** Until then only the first RESUME can wait for a write. */
+  #hasHadFlush = false;
   readonly #core: DiskCore;
   readonly #legRecord: LegRecord;
 
@@ -31,7 +33,9 @@ export class ImageWrites {
   flush(view: FrameView, port: number, effects: Effects): void {
     const shadow = this.#core.shadow;
     const covered = !shadow.hasMarks;
-    if (covered && !shadow.isWritingMarks) return effects.ack();
+    this.#hasHadFlush = true;
+    if (covered && !shadow.isWritingMarks)
+      return this.#core.isAheadOfLeg ? effects.fail(this.#refuseFlush()) : effects.ack();
     const waiters = covered ? this.#waitCurrent : this.#waitNext;
     if (!waiters.add(view.seq, port)) return;
     effects.reply = ReplyKind.LATER;
@@ -39,7 +43,13 @@ export class ImageWrites {
   }
 
   get areHotMarksDurable(): boolean {
-    return this.#hotMarks === null;
+    return this.#hotMarks === null && !this.#core.isAheadOfLeg;
+  }
+
+  #refuseFlush(): number {
+    this.#core.doubts.flushFailed = true;
+    this.#core.commit();
+    return Errno.EIO;
   }
 
   /** Like {@link flush}, for marks that the daemon has made itself. */
@@ -98,7 +108,8 @@ export class ImageWrites {
     }
     shadow.written(errno === 0);
     if (this.#hotMarks === 'current') this.#hotMarks = errno === 0 ? null : 'next';
-    this.#waitCurrent.answer(errno, effects.late);
+    const isRefused = core.isAheadOfLeg && errno === 0 && this.#hasHadFlush && this.#waitCurrent.count > 0;
+    this.#waitCurrent.answer(isRefused ? this.#refuseFlush() : errno, effects.late);
     // Flushes that waited for the header fail, too.
     if (shadow.isHeaderLast) this.#waitNext.answer(errno, effects.late);
     // The kernel may hold all writes until the record is written, and then sends no FLUSH.

@@ -112,7 +112,7 @@ export const newMirrorLabel = (
   ...{ mirror: newId(), leg: ids[0] as string, name, hasOldData: false, sequence: 0 },
   ...{ isClustered: cluster !== null, cluster: cluster ?? '' },
   ...{ epoch: 1, settled: 1, tags: [newTag()], legs: ids.map((id) => ({ id, state: 'member', epoch: 1 })) },
-  ...{ witness: witnessDevice, witnessSince: 1, witnessDevice, owner: null },
+  ...{ witness: witnessDevice, witnessSince: 1, witnessDevice, owner: null, guardsFirstWrites: true },
 });
 
 /** The log of a new mirror: see `firstContent`. */
@@ -126,7 +126,7 @@ export const firstLog = (
 export const newLegLabel = (label: Label, leg: string, hasOldData: boolean): Label => ({
   ...label,
   ...{ leg, hasOldData, epoch: 0, settled: 0, tags: [], keptTags: [], legs: [] },
-  ...{ witness: null, witnessSince: 0, owner: null },
+  ...{ witness: null, witnessSince: 0, owner: null, guardsFirstWrites: false },
 });
 
 /** Takes label and partition table away. The data stays. */

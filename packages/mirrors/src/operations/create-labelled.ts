@@ -51,7 +51,8 @@ export async function createLabelled(
     throw creationRefusal(`there is a device ${name} already (dmsetup ls)`);
   const disks = await probeNewDisks(name, paths, flags, environment);
   const layout = layoutOf(disks.legs, flags.size);
-  await requireDaemon(await waitForDaemon(connect, 0, environment.signal), flags.clustered === true);
+  const { connection } = await waitForDaemon(connect, 0, environment.signal);
+  await requireDaemon(connection, flags.clustered === true);
   const wiped = await wipeNewDisks(
     name,
     disks,

@@ -6,8 +6,8 @@ import { hasDirectReads, labelledMirrorOf } from '@dmlog/device-mapper/internal'
 import { recordWithout } from '@dmlog/legs';
 import {
   absentOf,
-  type ClusterClaim,
   COPY_BLOCK_BYTES,
+  type EpochChange,
   type LabelledStart,
   planLabelledStart,
   type StartFacts,
@@ -42,7 +42,7 @@ export interface StartFlags extends DryRun {
   readonly wait?: number;
   /** Begin with the legs that are there, even if they may be stale. */
   readonly force?: boolean;
-  /** Begin with this leg, and copy it whole to the others. */
+  /** Begin with this leg, and copy all its data to the others. */
   readonly from?: string;
   /** Of a labelled mirror: the machine or cluster that its labels name does not use it any more. */
   readonly takeOver?: boolean;
@@ -116,7 +116,7 @@ async function makeFromLabels(
 ): Promise<Made | null> {
   const { name, uuid = '' } = declaration;
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
-  if (flags.dryRun !== true) await waitForDaemon(connect, seconds, environment.signal);
+  const daemon = flags.dryRun === true ? null : await waitForDaemon(connect, seconds, environment.signal);
   const found = await waitForMembers(declaration, flags, seconds, environment);
   const { disks, facts } = found;
   for (const sentence of found.unusable) environment.error(`dmlogctl: ${sentence}, and is left alone\n`);
@@ -157,7 +157,8 @@ async function makeFromLabels(
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
   const moves = foreign === null ? {} : { claim: await ownClaim(environment) };
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null) {
-    const change = { isForced, mayBeOutdated: plan.isOverruled || copiesAll, ...moves };
+    const guardsFirstWrites = daemon?.status.guardsFirstWrites === true;
+    const change = { isForced, mayBeOutdated: plan.isOverruled || copiesAll, guardsFirstWrites, ...moves };
     const members = await beginEpoch(found, legs, change, copiesAll);
     // Rule: start only with current legs. Each attempt has one leg less.
     const out = isClustered ? [] : plan.legs.filter((id) => !members.includes(id));
@@ -253,7 +254,7 @@ function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFac
 function beginEpoch(
   { disks, legs: known }: Survey,
   legs: readonly FoundDisk[],
-  change: { readonly isForced: boolean; readonly mayBeOutdated: boolean; readonly claim?: ClusterClaim },
+  change: EpochChange,
   isFirstAlone: boolean,
 ): Promise<string[]> {
   return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {

@@ -164,6 +164,9 @@ export class Ledger {
     }
   }
 
+  /** A write of the mirror has reached this disk. Only a labelled disk has to know of it. */
+  checkWrite(_node: number, _region: number, _to: Disk): void {}
+
   /** I7. */
   checkCopy(node: number, region: number, to: Disk): void {
     const { hotRegions, hotBytesMax } = this.#parameters;

@@ -48,7 +48,11 @@ export class Table implements TableLegs, LegIo {
 
   write(leg: number, { region, from, to, value }: Bio, done: (ok: boolean) => void): void {
     if (region === FLUSH) this.#transfer(leg, 'a flush', () => {}, done, { isFlush: true });
-    else this.#put(leg, from, Array<number>(to - from).fill(value), done);
+    else
+      this.#put(leg, from, Array<number>(to - from).fill(value), (ok) => {
+        if (ok) this.#site.ledger.checkWrite(this.#nodeId, region, this.paths[leg]?.disk as Disk);
+        done(ok);
+      });
   }
 
   read(leg: number, bio: Bio, done: (ok: boolean) => void): void {

@@ -4,6 +4,7 @@ import { drawLoneLegFault, loneLegOf } from '../dead-legs/lone-leg-faults.js';
 import { drawTargetFault, rebuildTargetOf } from '../dead-legs/target-faults.js';
 import { excuse } from '../excuses.js';
 import { drawAbsentNodeFault, isResuming } from './absent-node-faults.js';
+import { drawBriefFailure } from './brief-failures.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
@@ -45,6 +46,8 @@ export class LabelFaults {
     if (parameters.losesClaims) return exposure.isUncovered ? null : drawLostClaimFault(this.#site);
     if (random.chance(REPAIR_CHANCE)) return 'repair';
     if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
+    const atCopy = parameters.failsBriefly && drawBriefFailure(this.#site);
+    if (atCopy) return atCopy;
     const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.labelFaults);
     if (atTarget) return atTarget;
     const atFounder = parameters.meetsFounders && drawFounderFault(this.#site);

@@ -171,6 +171,16 @@ export class LabelLedger extends Ledger {
     }
   }
 
+  /** I1, also for a disk that was left behind: a forced start copies only what its log calls written. */
+  override checkWrite(node: number, region: number, to: Disk): void {
+    const disk = this.#subject.disks.find((one) => one === to);
+    if (disk === undefined || disk.isWritten(region) || !callsComplete(disk, disk)) return;
+    throw new SimulationFailure('I1', `${disk.name} takes a first write that its log lacks`, {
+      node,
+      region,
+    });
+  }
+
   /** I7. */
   override checkCopy(node: number, region: number, to: Disk): void {
     if (this.#mayBeWritten.has(region) || this.isAllWritten) return;

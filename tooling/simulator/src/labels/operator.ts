@@ -3,7 +3,6 @@ import { absentOf } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import { CommandFailure } from '@dmlog/mirrors';
 import { DmsetupError } from '../dead-legs/dmsetup.js';
-import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import { EMPTY } from '../legs.js';
 import { LabelledDisk, OLD_DATA } from './disk.js';
@@ -95,7 +94,6 @@ export class LabelOperator {
     const from = host.mapper.pathTo(source)?.number as string;
     coverage.saw('start forced');
     for (const { label } of disks) if (label !== null) this.#idsBeforeForce.add(label.leg);
-    ledger.isAllWritten ||= excuse('outdated-log');
     ledger.promisedRegions = 0;
     this.#wasRefused = false;
     this.#site.forgetOtherMachines();

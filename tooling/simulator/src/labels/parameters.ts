@@ -15,6 +15,7 @@ import { failsTargets, TARGET_PARAMETERS, TARGET_REGION_COUNT } from '../dead-le
 import { familyOf, isInBand, isInRange, isLaterSeries, listsNodes, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
+import { BRIEF_FAILURE_REGION_COUNT, briefFailuresOf, failsBriefly } from './brief-failures.js';
 import { failsSourcesLate, LATE_FAILURE_PARAMETERS } from './late-failures.js';
 import { LOST_CLAIM_PARAMETERS, losesClaims } from './lost-claims.js';
 
@@ -95,6 +96,9 @@ export interface LabelParameters extends LegParameters {
   readonly failsSourcesLate?: boolean;
   /** See `drawLostClaimFault`. */
   readonly losesClaims?: boolean;
+  /** See `drawBriefFailure`. */
+  readonly failsBriefly?: boolean;
+  readonly restartsBeforeDrops?: boolean;
 }
 
 const STREAM = -1;
@@ -149,7 +153,9 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
         failsSourcesLate(seed) ||
         losesClaims(seed)
       ? TARGET_REGION_COUNT
-      : random.pick([3, 6, 12]);
+      : failsBriefly(seed)
+        ? BRIEF_FAILURE_REGION_COUNT
+        : random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off, but local reads only if the kernel lacks dm-delay.
   const hotNodeIds = random.chance(0.85) ? nodeIds : [];
   const directNodeIds = !clustered && isLaterSeries(seed) ? nodeIds : hotNodeIds;
@@ -231,6 +237,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     ...(clustered && failsSourcesLate(seed) && LATE_FAILURE_PARAMETERS),
     ...(losesClaims(seed) && LOST_CLAIM_PARAMETERS),
     ...(losesClaims(seed) && !clustered && { directNodeIds: nodeIds }),
+    ...(failsBriefly(seed) && briefFailuresOf(seed)),
     ...(failsLoneLegs(seed) && LONE_LEG_PARAMETERS),
     ...(clustered && meetsFounders(seed) && FOUNDER_PARAMETERS),
   };

@@ -382,7 +382,10 @@ export class LabelWorld implements FaultSite {
     const lost = (): string | null =>
       this.ledger.isStateLost ? 'no reload after the loss of the state' : null;
     await this.#reach(() => this.#unfinished() ?? waiting() ?? lost() ?? this.#tooShort(), true);
-    this.ledger.checkEqual(this.legs);
+    // A daemon may have died before it named a failed leg that works again. The next one asks for `refresh`.
+    const isCopyDue = (region: number): boolean =>
+      hosts.some(asksForRefresh) && this.legs.every((leg) => !leg.isClean(region));
+    this.ledger.checkEqual(this.legs, isCopyDue);
     await this.#reach(() => this.#stillDirty(), false);
   }
 
@@ -509,6 +512,9 @@ export class LabelWorld implements FaultSite {
     return null;
   }
 }
+
+const asksForRefresh = ({ daemon }: LabelHost): boolean =>
+  daemon?.running?.status().logs.some(({ needsTable }) => needsTable === 'lost-writes') === true;
 
 const asksForReboot = ({ daemon }: LabelHost): boolean =>
   daemon?.running?.status().logs.some(({ cluster }) => cluster?.refusal?.includes('reboot')) === true;

@@ -78,11 +78,17 @@ export class ReplicaIo {
   }
 
   write(): void {
-    const { replica, io, step } = this.#init;
+    const { replica, io } = this.#init;
     io.write(
       () => this.#runs(),
-      (errno) => step((effects) => replica.written(errno, effects)),
+      (errno) => this.#imageIoEnded((effects) => replica.written(errno, effects)),
     );
+  }
+
+  #imageIoEnded(report: Parameters<ReplicaIoInit['step']>[0]): void {
+    const { replica, step, table } = this.#init;
+    if (replica.image !== null) replica.image.isAheadOfLeg = table()?.store?.labelled?.isAheadOfLeg === true;
+    step(report);
   }
 
   #runs(): ImageRuns | null {
@@ -116,7 +122,7 @@ export class ReplicaIo {
   }
 
   readImage(): void {
-    const { replica, io, step, table, cannotRead } = this.#init;
+    const { replica, io, table, cannotRead } = this.#init;
     const image = this.#image as Uint8Array;
     // The founder has died before it recorded the legs, and this node has not begun.
     const isUnnamed = (): boolean =>
@@ -130,7 +136,7 @@ export class ReplicaIo {
       },
     };
     io.read(image, read, (errno, subject) =>
-      step((effects) =>
+      this.#imageIoEnded((effects) =>
         replica.imageRead(image, subject?.keepsRecord === true ? Errno.EIO : errno, effects, subject),
       ),
     );

@@ -1,0 +1,36 @@
+import { change, type Mutation } from '../mutate.js';
+import { UNGUARDED_FIRST_WRITES } from '../undone-mends.js';
+
+/** Bugs that give a leg data which its own log does not know, or make a forced start copy unused regions. */
+export const FIRST_WRITE_BUGS: readonly Mutation[] = [
+  {
+    ...UNGUARDED_FIRST_WRITES,
+    name: 'first write: it reaches a leg whose copy has failed',
+    seed: 107_500_003,
+    on: 'labels',
+  },
+  {
+    ...change('cluster/src/image/image-writer.ts', 'this.isAheadOfLeg ?', 'false ?'),
+    name: "first write: a cluster's writer lets it pass",
+    seed: 108_500_002,
+    on: 'shared labels',
+  },
+  {
+    ...change('legs/src/labels/copy-session.ts', 'session.hasNewRegions ||=', 'void'),
+    name: 'first write: it reaches a leg that could not join',
+    seed: 2_911_520_004,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('cluster/src/node/kernel-requests.ts', ' || this.#isImageAheadOfLeg', ''),
+    name: 'first write: it passes in a region that its node holds',
+    seed: 3_012_500_061,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...change('cluster/src/node/io-completions.ts', 'found !== null && subject === null', 'false'),
+    name: 'first write: a reconnect after a forced start takes all regions for written',
+    seed: 2_912_500_025,
+    on: 'all faults and shared labels',
+  },
+];
