@@ -1,4 +1,4 @@
-import type { RecordedLegs } from '@dmlog/log';
+import type { DiskLog, RecordedLegs } from '@dmlog/log';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { STATUS_MS_MAX } from '../src/leg-health/end-check.js';
 import { SurvivorCheck } from '../src/local-failover/survivor-check.js';
@@ -11,21 +11,25 @@ interface Ending {
   /** Default: the device is being removed, and shows no table. */
   readonly ask?: () => Promise<string>;
   readonly before?: 'giveUp' | 'loseHotLetters';
+  /** The place of the leg that fails its flush. Default: 0. */
+  readonly failing?: number;
+  readonly disk?: DiskLog;
 }
 
-/** Ends a table whose first leg fails its flush. Returns whether each leg is complete on record afterwards. */
-async function endTable({ ask = async () => '', before }: Ending): Promise<boolean[]> {
+/** Ends a table in which a leg fails its flush. Returns whether each leg is complete on record afterwards. */
+async function endTable({ ask = async () => '', before, failing = 0, disk }: Ending): Promise<boolean[]> {
   let legs: RecordedLegs = { devices: [leg(0), leg(1)], inTable: 2, boot: null };
   const failed: string[] = [];
   const check = new SurvivorCheck({
     uuid: 'm',
-    disk: null,
+    disk: disk ?? null,
     legs: () => legs,
     probe: {
       ask,
-      flush: async ([one]) => (one === legs.devices[0] ? Promise.reject(lostWrites()) : undefined),
+      flush: async ([one]) => (one === legs.devices[failing] ? Promise.reject(lostWrites()) : undefined),
     },
-    recordFailure: async (next) => {
+    isLabelled: false,
+    record: async (next) => {
       legs = next;
       return true;
     },
@@ -56,4 +60,9 @@ it.each<[string, Ending]>([
 
 it('that leg stays the source if the kernel may have written it alone', async () => {
   expect(await endTable({ before: 'giveUp' })).toEqual([true, true]);
+});
+
+it('a second leg that fails the flush of a removal becomes stale, although the letters of hot writes are gone', async () => {
+  const disk = { parameters: {}, distrust: () => {}, withdrawSurvivors: () => {} } as unknown as DiskLog;
+  expect(await endTable({ before: 'loseHotLetters', failing: 1, disk })).toEqual([true, false]);
 });

@@ -8,6 +8,7 @@ import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
 import { IMAGE_AT, legBytesOf, writtenAtOf } from '../src/labels/layout.js';
 import { LogCopies } from '../src/labels/log-copies.js';
+import { recordForStart } from '../src/labels/start.js';
 import { LEGS, twoLegLabel } from './two-leg-label.js';
 
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };
@@ -188,6 +189,22 @@ it('the log is ahead of a leg from the first region that its copy misses until i
   works = true;
   copies.retryFailed();
   expect(await isAheadAfter(0xfe)).toBe(false);
+});
+
+it('a start records a leg that has left as stale, before that leg is a member again', async () => {
+  const [weak, sound] = (await Promise.all(LEGS.map((leg) => newLeg(leg)))) as [RawDisk, RawDisk];
+  await writeBits(await newCopies(undefined, { openLegs: async () => [sound] }), 0xfe);
+  const copies = await newCopies(undefined, { openLegs: async () => [weak, sound], open: async () => weak });
+  const log = await copies.read();
+  expect(log.record.devices.map(({ staleSince }) => staleSince)).toEqual([null, null]);
+  expect(recordForStart({ ...log, present: LEGS.slice(0, 1) }, 7), 'without a complete member').toBeNull();
+  await copies.beginEpoch({ record: recordForStart(log, 7) });
+  const { record, image } = await (await newCopies(undefined, { openLegs: async () => [weak] })).read();
+  expect(copies.members).toEqual(LEGS);
+  expect([record.devices.map(({ staleSince }) => staleSince), image[BITMAP_OFFSET]]).toEqual([
+    [7, null],
+    0xfe,
+  ]);
 });
 
 it('a first write without a leg never leaves its region written and clean', async () => {

@@ -90,3 +90,10 @@ export const READS_THROUGH_REBUILD = [
   change('daemon/src/resync/on-demand-rebuild.ts', 'this.#init.isBypassed?.() === true', 'false'),
   change('daemon/src/resync/on-demand-rebuild.ts', 'if (readsLetters && (await', 'if (false && (await'),
 ] as const;
+
+/** `down` does not have the daemon flush the legs. */
+export const UNFLUSHED_DOWN = change(
+  'mirrors/src/operations/remove.ts',
+  'inner.length > 0 || isLabelled',
+  'false',
+);

@@ -508,6 +508,9 @@ const STORY_SEEDS = [
   2_912_500_025,
   // A used disk misses a first mark, and two daemons die before its drop. The region stays dirty.
   3_111_505_181,
+  // A leg is pulled while the mirror is taken down, and loses its cache. It is not the source of the next start.
+  3_412_000_113,
+  107_504_041, 108_504_065,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

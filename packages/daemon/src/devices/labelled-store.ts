@@ -18,9 +18,10 @@ import {
   type Label,
   LogCopies,
   lengthenImage,
+  recordForStart,
   whyNotBehind,
 } from '@dmlog/legs/internal';
-import { readHeader, writeImageRecord } from '@dmlog/log';
+import { type ImageRecord, readHeader, writeImageRecord } from '@dmlog/log';
 import { cachingRecordReader, outdateHeader } from '@dmlog/log/internal';
 import { copiesAccess, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
@@ -72,6 +73,7 @@ class LabelledMirror implements LabelledLegs {
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed = new Set<string>();
   leftLegs: readonly string[] = [];
+  recordForStart: ImageRecord | null = null;
   /** Kept beside the line, because answers to IN_SYNC read it. */
   afterFailedFlush: AfterFailedFlush = 'holds';
   #onFailed: LabelledLegs['onFailed'] = () => {};
@@ -386,7 +388,9 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   let isClosed = false;
   const read = async (target: Uint8Array, sectors = 0): Promise<void> => {
     mirror.unnamed.clear();
-    const { image, isSteady, label, record } = await copies.read();
+    const log = await copies.read();
+    const { image, isSteady, label, record } = log;
+    mirror.recordForStart = recordForStart(log, Math.floor(Date.now() / 1000));
     mirror.leftLegs = label.legs.flatMap(({ id, state }) => (state === 'member' ? [] : id));
     if (label.witnessDevice !== null) mirror.watchWitness();
     target.fill(0, image.byteLength).set(image.subarray(0, target.byteLength));

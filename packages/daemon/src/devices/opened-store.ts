@@ -97,6 +97,8 @@ export interface LabelledLegs {
   readonly unnamed?: ReadonlySet<string>;
   /** The legs that had left the epoch when the image was last read. */
   readonly leftLegs?: readonly string[];
+  /** As of that read: see `recordForStart`. */
+  readonly recordForStart?: ImageRecord | null;
   /** See `LogCopies.isSettled`. */
   readonly isSettled?: boolean;
   /** See `LogCopies.members`. */

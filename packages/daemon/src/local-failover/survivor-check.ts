@@ -25,11 +25,10 @@ interface SurvivorCheckInit extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   /** The legs that may be complete, if they pass the check. */
   readonly legs: () => RecordedLegs | null;
   readonly probe: SurvivorProbe;
-  /**
-   * For a bare mirror, whose record changes only if a leg has failed. It is used while a state file has the record.
-   * False: that cannot be written.
-   */
-  readonly recordFailure?: ((legs: RecordedLegs) => Promise<boolean>) | undefined;
+  /** Changes the record, which a state file may have. False: it cannot be written. */
+  readonly record: (legs: RecordedLegs) => Promise<boolean>;
+  /** The record of a bare mirror changes only if a leg has failed. */
+  readonly isLabelled: boolean;
   /** False: a state file has the record. */
   readonly hasLogDevice?: () => boolean;
   /** See `DeviceIoInit`. */
@@ -154,7 +153,7 @@ export class SurvivorCheck {
 
   /** Call it when a leg has failed a flush. That flush may have begun before the check. */
   update(): void {
-    const { disk, failedLegs, recordFailure } = this.#init;
+    const { disk, failedLegs, record, isLabelled } = this.#init;
     const legs = this.#init.legs();
     const { result } = this.#check;
     if (result === null || legs === null) return;
@@ -174,17 +173,23 @@ export class SurvivorCheck {
     const isUnseen = !found.hasLetters && survivors.length === table.filter(isComplete).length;
     const isReliable = hasFirstFailed ? !this.#mayFirstBeAhead : this.areLettersReliable;
     const isUnsure = isUnexplained || isUnseen || !isReliable;
-    if (isUnsure || survivors.length === 0) return disk?.withdrawSurvivors();
-    if (!table.every(isAlive)) disk?.distrust(0, 0);
     const staleSince = Math.floor(Date.now() / 1000);
     const devices = legs.devices.map((leg) =>
       isComplete(leg) && !survivors.includes(leg) ? { ...leg, staleSince, isNew: false } : leg,
     );
+    if (isUnsure || survivors.length === 0) {
+      disk?.withdrawSurvivors();
+      // After a removal no next table would copy from the first leg alone, so only the record can name a failed leg.
+      const isRemoved = disk !== null && result.found?.hasLetters === false;
+      if (isRemoved && !isUnseen && survivors[0] === table[0]) void record({ ...legs, devices });
+      return;
+    }
+    if (!table.every(isAlive)) disk?.distrust(0, 0);
     const hasEvent = disk?.needsTable === 'lost-writes' || found.hasUnread === true;
     const outlivesFailure = hasEvent && this.#init.hasLogDevice?.() === true;
-    if (recordFailure === undefined || outlivesFailure) disk?.recordSurvivors({ ...legs, devices });
+    if (isLabelled || outlivesFailure) disk?.recordSurvivors({ ...legs, devices });
     else if (devices.some((leg, at) => leg !== legs.devices[at]) && this.#saving === null) {
-      const recording = recordFailure({ ...legs, devices });
+      const recording = record({ ...legs, devices });
       if (disk === null)
         this.#saving = recording.then((isSaved) => {
           this.#saving = isSaved ? null : 'failed';

@@ -38,7 +38,7 @@ import { FirstWrites } from './first-writes.js';
 import { writeLegLabel } from './growth.js';
 import type { Label } from './label.js';
 import { CopiesError, type LabelledDisk } from './labelled-disk.js';
-import { isLayout } from './layout.js';
+import { COPY_BLOCK_BYTES, isLayout } from './layout.js';
 import { type LoadOptions, loadSession } from './load-session.js';
 import { unwritableWitness, Witnesses } from './witnesses.js';
 
@@ -66,6 +66,8 @@ export interface EpochChange {
    * all regions that it can have data in become dirty first.
    */
   readonly mayBeOutdated?: boolean;
+  /** From `recordForStart`. It is stored first, because the epoch makes a leg that has left a member again. */
+  readonly record?: ImageRecord | null;
 }
 
 export interface ReadLog {
@@ -74,6 +76,8 @@ export interface ReadLog {
   /** Valid until the next call. */
   readonly image: Uint8Array;
   readonly record: ImageRecord;
+  /** The legs whose labels could be read. */
+  readonly present: readonly string[];
   /** False: the next write has to make the copies equal, or to begin an epoch. */
   readonly isSteady: boolean;
   /** Each leg that could start the mirror was read, and has the length of this record. */
@@ -166,10 +170,10 @@ export class LogCopies {
   /** Reads the disks anew, and writes nothing. */
   read(): Promise<ReadLog> {
     return this.#enqueue(true, async (session) => {
-      const { label, content, repairs, isLengthAgreed } = session;
+      const { label, content, present, repairs, isLengthAgreed } = session;
       this.#isWitnessToChange ||= await this.#hasFileAgain(label);
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
-      return { label, image: content.image, record: content.record, isSteady, isLengthAgreed };
+      return { label, image: content.image, record: content.record, present, isSteady, isLengthAgreed };
     });
   }
 
@@ -310,6 +314,7 @@ export class LogCopies {
   beginEpoch(change: EpochChange): Promise<Label> {
     return this.#enqueue(false, async (session) => {
       await (change.mayBeOutdated === true ? this.#doubtData(session) : repair(session));
+      if (change.record != null) await this.#storeRecord(session, change.record);
       await this.#change(session, change);
       return session.label;
     });
@@ -420,6 +425,12 @@ export class LogCopies {
     await writeCopies(session, pieces);
     // The next epoch would give all failed legs another try, and so forget that they were not made equal.
     if (prepares && session.copies.length === 0 && !session.label.isClustered) throw noCopy(session);
+  }
+
+  #storeRecord(session: Session, record: ImageRecord): Promise<void> {
+    const head = Uint8Array.from(session.content.image.subarray(0, COPY_BLOCK_BYTES));
+    writeImageRecord(head, record);
+    return this.#store(session, head, [0, COPY_BLOCK_BYTES], 1, () => false);
   }
 
   /** Makes the written regions dirty, or all regions if an older daemon may have let first writes pass. */

@@ -1,6 +1,6 @@
 /** Whether a labelled mirror may begin with the legs that are there (rule: a lone leg needs a witness). Pure. */
 
-import type { ImageRecord } from '@dmlog/log';
+import type { ImageRecord, RecordedLeg } from '@dmlog/log';
 import { isComplete, sourceFirst } from '@dmlog/log/internal';
 import { withStaleSecond } from '../read-order.js';
 import { absentOf, doubtOf } from './epochs.js';
@@ -31,6 +31,25 @@ export type LabelledStart =
   | { readonly kind: 'owned'; readonly owner: string }
   /** `absent` may have data that the legs lack, or are known to. */
   | { readonly kind: 'unproven' | 'stale'; readonly absent: readonly string[] };
+
+/**
+ * The record that a start goes by (rule: a leg that has left is no source). Null: the stored one.
+ *
+ * @param now seconds since 1970.
+ */
+export function recordForStart(
+  { label, record, present }: Pick<StartFacts, 'label' | 'record' | 'present'>,
+  now: number,
+): ImageRecord | null {
+  const hasLeft = ({ identity }: RecordedLeg): boolean =>
+    label.legs.some(({ id, state }) => id === identity && state !== 'member');
+  const complete = record.devices.filter(isComplete);
+  const left = complete.filter(hasLeft);
+  const hasSource = complete.some((leg) => !hasLeft(leg) && present.includes(leg.identity ?? ''));
+  if (left.length === 0 || !hasSource) return null;
+  const devices = record.devices.map((leg) => (left.includes(leg) ? { ...leg, staleSince: now } : leg));
+  return { ...record, devices };
+}
 
 /** @param options.machine this machine. Null: it may take the mirror from any other. */
 export function planLabelledStart(

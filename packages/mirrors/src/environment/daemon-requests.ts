@@ -16,13 +16,14 @@ export const daemonRequests = (
   connect: () => Connection,
 ): Required<Pick<MirrorEnvironment, 'savedLegs' | 'coolExtents'>> => ({
   savedLegs: () => connect().savedLegs(),
-  coolExtents: (name) => coolExtents(connect(), name).catch(() => {}),
+  coolExtents: (name, isLabelled = false) => coolExtents(connect(), name, isLabelled).catch(() => {}),
 });
 
-async function coolExtents(daemon: Connection, name: string): Promise<void> {
+async function coolExtents(daemon: Connection, name: string, isLabelled: boolean): Promise<void> {
   const { logs } = (await daemon.status()).status;
   const log = logs.find(({ dmName, state }) => dmName === mangledName(name) && state === 'live');
-  if (log?.hot !== undefined) await daemon.request('flush', { log: log.luid, timeoutMs: COOLING_MS_MAX });
+  if (log !== undefined && (isLabelled || log.hot !== undefined))
+    await daemon.request('flush', { log: log.luid, timeoutMs: COOLING_MS_MAX });
 }
 
 const Answer = z.object({ permit: z.string().regex(/^\w+$/) });

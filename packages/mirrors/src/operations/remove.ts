@@ -32,7 +32,9 @@ export async function removeMirror(
     return ExitCode.OK;
   }
   // Extents that are hot at the removal stay dirty: the kernel forgets whether their last writes have failed.
-  if (inner.length > 0) await environment.coolExtents?.(name);
+  // A cluster's last node cannot drop a leg during the removal, so no write may be left in a leg's cache.
+  const isLabelled = anchoredAs(name, environment) !== null;
+  if (inner.length > 0 || isLabelled) await environment.coolExtents?.(name, isLabelled);
   // A start that was ended half way leaves inner devices only.
   if (inner.length === 0 || (await deviceLinesOf(name, environment)) !== null)
     await change(environment, command).finally(

@@ -10,6 +10,7 @@ import {
   type EpochChange,
   type LabelledStart,
   planLabelledStart,
+  recordForStart,
   type StartFacts,
   whyNotBehind,
 } from '@dmlog/legs/internal';
@@ -219,7 +220,9 @@ async function survey(
   if (from === undefined && disks.newest === null) return { ...found, facts: null };
   const isServed = clustered === true && (await environment.isLogServed?.(uuid)) === true;
   return disks.withCopies({ legs, isWritable: false }, async (copies) => {
-    const { label, record } = await copies.read();
+    const log = await copies.read();
+    const { label } = log;
+    const record = recordForStart(log, Math.floor(Date.now() / 1000)) ?? log.record;
     const present = legs.map((disk) => disk.label.leg);
     return { ...found, facts: { label, record, present, witness: await copies.witnessOf(label), isServed } };
   });
@@ -258,10 +261,13 @@ function beginEpoch(
   isFirstAlone: boolean,
 ): Promise<string[]> {
   return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {
-    const { label, image, record: before } = await copies.read();
-    await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), ...change });
-    const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
+    const log = await copies.read();
+    const { label, image } = log;
     const now = Math.floor(Date.now() / 1000);
+    const corrected = recordForStart(log, now);
+    await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), record: corrected, ...change });
+    const before = corrected ?? log.record;
+    const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
     // A source that has just failed gets no record: the next attempt chooses another.
     const source = isFirstAlone ? copies.members?.find((id) => id === legs[0]?.label.leg) : undefined;
     const record = source === undefined ? before : withSoleSource(before, source, now);

@@ -10,6 +10,7 @@ import type { MirrorEnvironment, TypedDevice } from '@dmlog/mirrors';
 import {
   askingPermits,
   changeLabelledLegs,
+  daemonRequests,
   finishInterrupted,
   growLabelled,
   type LegChange,
@@ -59,6 +60,10 @@ export class Dmlogctl {
       sysfsRoot: '/sys',
       signal: new AbortController().signal,
       terminal: null,
+      // The other seeds remove a mirror unflushed, as dmsetup does.
+      ...(site.parameters.endsBeforeDrops && {
+        coolExtents: daemonRequests(() => withNames(this.#connect())).coolExtents,
+      }),
     };
   }
 
@@ -166,4 +171,14 @@ export class Dmlogctl {
     const status = async () => ({ status: await request('status', undefined) });
     return { path: 'control', program: 'daemon', request, status } as unknown as Connection;
   };
+}
+
+/** A simulated daemon looks up no names. */
+function withNames(connection: Connection): Connection {
+  const status: Connection['status'] = async () => {
+    const answer = await connection.status();
+    const logs = answer.status.logs.map((log) => ({ ...log, dmName: MIRROR_NAME }));
+    return { ...answer, status: { ...answer.status, logs } };
+  };
+  return { ...connection, status } as Connection;
 }

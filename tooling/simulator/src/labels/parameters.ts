@@ -98,6 +98,7 @@ export interface LabelParameters extends LegParameters {
   readonly losesClaims?: boolean;
   /** See `drawBriefFailure`. */
   readonly failsBriefly?: boolean;
+  readonly endsBeforeDrops?: boolean;
   readonly restartsBeforeDrops?: boolean;
 }
 

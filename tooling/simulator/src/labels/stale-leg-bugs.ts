@@ -7,6 +7,7 @@ import {
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
   UNDRAINED_LEGS,
+  UNFLUSHED_DOWN,
   UNPROVEN_RETURNS,
   UNTESTED_SOURCES,
 } from '../undone-mends.js';
@@ -296,6 +297,25 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...change('daemon/src/devices/labelled-store.ts', ' || (this.#isShared && this.#isRemoved) ?', ' ?'),
     name: 'a writer that is being removed looks for the log on the legs of an earlier table',
     seed: 2_708_000_032,
+    on: 'shared labels',
+  },
+  {
+    ...change('legs/src/labels/start.ts', 'left.length === 0 || !hasSource', 'true'),
+    name: 'end: a leg that has left is the source of the next start',
+    seed: 3_412_000_113,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...change('daemon/src/local-failover/survivor-check.ts', 'if (isRemoved && ', 'if (false && '),
+    name: 'end: a leg that fails the flush of a removal stays complete',
+    seed: 107_504_041,
+    on: 'labels',
+    given: UNFLUSHED_DOWN,
+  },
+  {
+    ...UNFLUSHED_DOWN,
+    name: "end: a cluster's last node leaves writes in the legs' caches",
+    seed: 108_504_065,
     on: 'shared labels',
   },
 ];

@@ -342,6 +342,7 @@ export class LabelWorld implements FaultSite {
     if (host.daemon.running === null || host.command !== null || mapper.isBusy || host.isGoing) return;
     if (!mapper.exists && (this.#isRingForming || host.awaitsFencing)) return;
     if (kernel.live === null || mapper.lacksOuter) {
+      if (this.parameters.endsBeforeDrops && this.hosts.some(({ command }) => command !== null)) return;
       if (this.random.chance(START_CHANCE)) await this.operator.up(host);
     } else if (!kernel.suspended) {
       mapper.isOpen = true;

@@ -1,7 +1,14 @@
 import { POLL_MS, waitUntil } from '@dmlog/base';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
 import { keyOf, sharedOf, UNREADABLE_LOG } from '@dmlog/legs/internal';
-import { isCleanIn, judgeHeader, type LogParameters, readHeader, readImageRecord } from '@dmlog/log';
+import {
+  isCleanIn,
+  judgeHeader,
+  type LogParameters,
+  readHeader,
+  readImageRecord,
+  writeImageRecord,
+} from '@dmlog/log';
 import { BITMAP_OFFSET, distrustReason, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { stopStart } from '../../failover/block-stale-start.js';
@@ -93,6 +100,8 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
       await waitForOthers(replica);
       return isRead ? null : UNREAD;
     }
+    const corrected = isRead && isFounding ? coordinator?.devices.labelled?.recordForStart : null;
+    if (corrected != null) writeImageRecord(image, corrected);
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
     if (!isFounding) return found;
     // A ring change voids a refusal, and the legs of a device that is being removed cannot be probed again.
