@@ -207,6 +207,14 @@ it('a start records a leg that has left as stale, before that leg is a member ag
   ]);
 });
 
+it('a region stays dirty if a leg has got its written bit, and not its first mark', async () => {
+  const [marked, torn] = (await Promise.all(LEGS.map((leg) => newLeg(leg)))) as [RawDisk, RawDisk];
+  await marked.write(Uint8Array.of(0xfe), IMAGE_AT + BITMAP_OFFSET);
+  await torn.write(Uint8Array.of(1), writtenAtOf(LAYOUT) + BITMAP_OFFSET);
+  const copies = await newCopies(undefined, { openLegs: async () => [marked, torn] });
+  expect((await copies.read()).image[BITMAP_OFFSET]).toBe(0xfe);
+});
+
 it('a first write without a leg never leaves its region written and clean', async () => {
   const disk = await newLeg(LEGS[0] as string);
   const write: RawDisk['write'] = (source, at) =>

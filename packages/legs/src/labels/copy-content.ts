@@ -167,8 +167,9 @@ export class CopyContent {
   }
 
   /**
-   * Words and bits of the regions in this block that are known as written, and that some copy has never had dirty.
-   * That leg has missed their first mark, and was not made equal there. So they have to be copied.
+   * Words and bits of the regions in this block that some copy calls clean, and that not all know as written. A leg
+   * may have missed their first mark, or have got only the first part of a whole copy. It was not made equal there,
+   * so they have to be copied.
    */
   #halfMarked(
     others: readonly CopyContent[],
@@ -182,11 +183,13 @@ export class CopyContent {
     const copies = [this, ...others].map((one) => [wordsOf(one.image), wordsOf(one.#written)] as const);
     const found: (readonly [number, number])[] = [];
     for (let word = start / 4; word < to / 4; word++) {
-      let [written, unmarked] = [before?.[word] ?? 0, 0];
+      let [written, unwritten, clean] = [before?.[word] ?? 0, 0, 0];
       for (const [cleanWords, writtenWords] of copies) {
         written |= writtenWords[word] as number;
-        unmarked |= (cleanWords[word] as number) & ~(writtenWords[word] as number);
+        unwritten |= ~(writtenWords[word] as number);
+        clean |= cleanWords[word] as number;
       }
+      const unmarked = clean & unwritten;
       if ((written & unmarked) !== 0) found.push([word, written & unmarked]);
     }
     return found;

@@ -33,4 +33,14 @@ export const FIRST_WRITE_BUGS: readonly Mutation[] = [
     seed: 2_912_500_025,
     on: 'all faults and shared labels',
   },
+  {
+    ...change(
+      'legs/src/labels/copy-content.ts',
+      'clean & unwritten;',
+      'copies.reduce((bits, [a, b]) => bits | (a[word] & ~b[word]), 0);',
+    ),
+    name: 'first write: an interrupted copy of the log cleans a region that was not made equal',
+    seed: 3_507_505_010,
+    on: 'labels',
+  },
 ];
