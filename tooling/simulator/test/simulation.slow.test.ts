@@ -511,6 +511,12 @@ const STORY_SEEDS = [
   // A leg is pulled while the mirror is taken down, and loses its cache. It is not the source of the next start.
   3_412_000_113,
   107_504_041, 108_504_065,
+  // The writer's last flush meets a lost cache, and that node is back before the next directive. The leg is dropped.
+  3_512_504_054,
+  // A leg is pulled and plugged under a node whose daemon dies as another node starts. The start waits for its check.
+  3_508_660_149,
+  // The power is cut after a used disk has got the written bits of a first mark, and not the image. The region is copied.
+  3_507_505_010,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -318,4 +318,24 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 108_504_065,
     on: 'shared labels',
   },
+  {
+    ...change(
+      'daemon/src/cluster/legs/leg-notes.ts',
+      'if (!this.#host.replica.operational) return [];',
+      'if (directive === null) return [];',
+    ),
+    name: 'end: a writer that leaves and returns at once takes its report of a lost cache along',
+    seed: 3_512_504_054,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...change(
+      'daemon/src/cluster/legs/follower.ts',
+      'peerReports?.(true).includes(undefined) === true',
+      'false',
+    ),
+    name: 'join: a node starts with a leg that was pulled under a node without a daemon',
+    seed: 3_508_660_149,
+    on: 'shared labels',
+  },
 ];

@@ -48,8 +48,8 @@ interface FollowerInit {
   readonly onChange: () => void;
   /** Resolves when no read of the mirror reaches a leg directly. */
   readonly stopDirectReads?: () => Promise<void>;
-  /** The reports of the other nodes that a halt waits for. Absent: there are none. */
-  readonly peerReports?: () => readonly (Report | undefined)[];
+  /** The reports of the other nodes that a halt waits for, or only of those with marks. Absent: there are none. */
+  readonly peerReports?: (haveMarks?: boolean) => readonly (Report | undefined)[];
   readonly logger: Logger;
 }
 
@@ -140,13 +140,20 @@ export class LegFollower {
     return true;
   }
 
+  /** A node of a labelled mirror has no daemon to check its legs, and may have writes in their caches. */
+  get #hasSilentWriter(): boolean {
+    const { host, peerReports } = this.#init;
+    return host.replica.parameters.labelled === true && peerReports?.(true).includes(undefined) === true;
+  }
+
   /** Receives the reports of the other nodes. */
   receiveReports(others: readonly Report[], { ring, off }: Directive): void {
     const { mirror, isReturning, member, state } = this.#init.host.replica;
     const { report } = this;
     const hasWrites = isReturning || mirror === 'live' || mirror === 'suspending';
     const isJoining = !hasWrites && mirror === 'resuming' && (this.state.followed ?? this.admitted) === null;
-    if (!isJoining || off !== null || others.length === 0) report.joins = null;
+    const isAlone = others.length === 0 && !this.#hasSilentWriter;
+    if (!isJoining || off !== null || isAlone) report.joins = null;
     else if (report.joins == null) {
       report.joins = `${member?.self.nodeId}.${ring}.${state?.position}`;
       const { host, logger } = this.#init;
@@ -205,7 +212,8 @@ export class LegFollower {
     const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
     if (halt !== null && !isAwaited) return null;
     const toDrop = dueToDrop(legs, reports);
-    const isUnchecked = awaitsChecks(this.report, reports);
+    const isUnchecked =
+      awaitsChecks(this.report, reports) || (this.report.joins != null && this.#hasSilentWriter);
     // The writer may know of a failure that was reported before this node joined.
     const isChangeDue = isUnchecked || toDrop.length > 0 || obstacle?.isLasting === false;
     if (this.state.followed !== null || !isChangeDue) return (table) => this.#admit(table, legs);

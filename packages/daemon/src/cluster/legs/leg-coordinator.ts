@@ -106,7 +106,7 @@ export class LegCoordinator {
       if (this.#isClosed) throw new Error('the log was given up');
       this.#wake();
     };
-    const peerReports = () => this.#peerReports;
+    const peerReports = (haveMarks?: boolean) => this.#peerReports(haveMarks);
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange, peerReports });
     this.#resumers = new Resumers(host.replica, this.#follower.state);
     this.growth = new Growth({
@@ -215,12 +215,12 @@ export class LegCoordinator {
     return [this.#follower.report, ...this.reports.values()];
   }
 
-  get #peerReports(): (Report | undefined)[] {
+  #peerReports(haveMarks = false): (Report | undefined)[] {
     const { state, member } = this.#init.host.replica;
     if (state === null) return [undefined];
-    return [...state.nodes.keys()]
-      .filter((id) => id !== member?.self.nodeId)
-      .map((id) => this.reports.get(id));
+    return [...state.nodes.values()]
+      .filter(({ nodeId, marks }) => nodeId !== member?.self.nodeId && (!haveMarks || marks.count > 0))
+      .map(({ nodeId }) => this.reports.get(nodeId));
   }
 
   /** A leg may have failed. */

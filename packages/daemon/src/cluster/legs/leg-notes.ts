@@ -21,6 +21,8 @@ export class LegNotes {
   readonly #lastReports = new Map<number, Report>();
   /** Reports of failed legs whose drop the writer has not ruled out. */
   readonly #unresolved = new Map<number, Report>();
+  /** Those whose daemons have left. Such a node may be back with a new report before the next directive. */
+  readonly #orphaned: Report[] = [];
   readonly #directives = new Map<number, Directive | null>();
   #revision = -1;
 
@@ -50,13 +52,13 @@ export class LegNotes {
   /** Returns, once, the last reports of daemons that have left while their failed legs could be dropped. */
   takeUnresolved(): Report[] {
     const { directive, reports } = this;
-    if (directive === null) return [];
-    const left = [...this.#unresolved].flatMap(([nodeId, report]) => (reports.has(nodeId) ? [] : report));
+    if (!this.#host.replica.operational) return [];
+    for (const [nodeId, report] of this.#unresolved) if (!reports.has(nodeId)) this.#orphaned.push(report);
     this.#unresolved.clear();
-    if (directive.off === null && directive.obstacle?.isLasting !== true)
+    if (directive === null || (directive.off === null && directive.obstacle?.isLasting !== true))
       for (const [nodeId, report] of reports)
         if (report.failed.length > 0) this.#unresolved.set(nodeId, report);
-    return left;
+    return directive === null ? [] : this.#orphaned.splice(0);
   }
 
   receive(): void {
