@@ -94,6 +94,13 @@ export const READS_THROUGH_REBUILD = [
 /** `down` does not have the daemon flush the legs. */
 export const UNFLUSHED_DOWN = change(
   'mirrors/src/operations/remove.ts',
-  'inner.length > 0 || isLabelled',
-  'false',
+  'isLabelled && (await',
+  'false && (await',
+);
+
+/** `down` does not wait for the drop of a leg that has failed that flush. */
+export const UNAWAITED_DROP = change(
+  'mirrors/src/environment/daemon-requests.ts',
+  'log.cluster === undefined',
+  'true',
 );

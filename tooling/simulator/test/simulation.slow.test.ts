@@ -513,6 +513,8 @@ const STORY_SEEDS = [
   107_504_041, 108_504_065,
   // The writer's last flush meets a lost cache, and that node is back before the next directive. The leg is dropped.
   3_512_504_054,
+  // The last node's flush meets a pulled leg while a lost node is unfenced. `down` waits for the drop.
+  3_612_504_071,
   // A leg is pulled and plugged under a node whose daemon dies as another node starts. The start waits for its check.
   3_508_660_149,
   // The power is cut after a used disk has got the written bits of a first mark, and not the image. The region is copied.

@@ -1,4 +1,5 @@
-import type { Connection } from '@dmlog/control';
+import { POLL_MS, pollFor } from '@dmlog/base';
+import type { Connection, LogStatus } from '@dmlog/control';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { mangledName, withPermits } from '@dmlog/device-mapper/internal';
@@ -10,20 +11,44 @@ export const LEG_CHANGE_TIMEOUT_MS = LEG_CHANGE_MS_MAX + 5000;
 
 /** A mirror that is still written does not become clean. */
 const COOLING_MS_MAX = 4000;
+/** A drop may wait for fencing. Pacemaker fences a node whose stop takes too long. */
+const DROP_MS_MAX = 10_000;
 
 /** What operations ask of the daemon. All of them work without an answer. */
 export const daemonRequests = (
   connect: () => Connection,
-): Required<Pick<MirrorEnvironment, 'savedLegs' | 'coolExtents'>> => ({
+): Required<Pick<MirrorEnvironment, 'savedLegs' | 'coolExtents' | 'settleLegs'>> => ({
   savedLegs: () => connect().savedLegs(),
-  coolExtents: (name, isLabelled = false) => coolExtents(connect(), name, isLabelled).catch(() => {}),
+  coolExtents: (name) => coolExtents(connect(), name).catch(() => {}),
+  settleLegs: (name) => settleLegs(connect(), name).catch(() => true),
 });
 
-async function coolExtents(daemon: Connection, name: string, isLabelled: boolean): Promise<void> {
+async function liveLogOf(daemon: Connection, name: string): Promise<LogStatus | undefined> {
   const { logs } = (await daemon.status()).status;
-  const log = logs.find(({ dmName, state }) => dmName === mangledName(name) && state === 'live');
-  if (log !== undefined && (isLabelled || log.hot !== undefined))
-    await daemon.request('flush', { log: log.luid, timeoutMs: COOLING_MS_MAX });
+  return logs.find(({ dmName, state }) => dmName === mangledName(name) && state === 'live');
+}
+
+const flush = (daemon: Connection, { luid }: LogStatus): Promise<unknown> =>
+  daemon.request('flush', { log: luid, timeoutMs: COOLING_MS_MAX });
+
+async function coolExtents(daemon: Connection, name: string): Promise<void> {
+  const log = await liveLogOf(daemon, name);
+  if (log?.hot !== undefined) await flush(daemon, log);
+}
+
+/** Rule: a leg that has left is no source. */
+async function settleLegs(daemon: Connection, name: string): Promise<boolean> {
+  const log = await liveLogOf(daemon, name);
+  if (log === undefined) return true;
+  await flush(daemon, log).catch(() => {});
+  if (log.cluster === undefined) return true;
+  const isSettled = async (): Promise<true | undefined> => {
+    const tables = (await daemon.status()).status.logs.filter(({ uuid }) => uuid === log.uuid);
+    const needsRepair = tables.some(({ cluster }) => cluster?.legTrouble != null);
+    const isSound = tables.every(({ state, needsTable }) => state === 'live' && needsTable !== 'lost-writes');
+    return needsRepair || isSound || undefined;
+  };
+  return (await pollFor(isSettled, DROP_MS_MAX, { pollMs: POLL_MS.command })) ?? false;
 }
 
 const Answer = z.object({ permit: z.string().regex(/^\w+$/) });

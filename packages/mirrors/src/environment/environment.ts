@@ -67,12 +67,13 @@ export interface MirrorEnvironment {
   readonly savedLegs?: () => Promise<readonly SavedLegs[]>;
   /** @deprecated Use {@link savedLegs}. */
   readonly legNotes?: () => Promise<readonly SavedLegs[]>;
+  /** Has the daemon cool and clean this mirror's hot extents, if it has any and can. Never rejects. */
+  readonly coolExtents?: (name: string) => Promise<void>;
   /**
-   * Has the daemon cool this mirror's hot extents and flush its legs, if it can. Never rejects.
-   *
-   * @param isLabelled the legs are flushed without hot extents too.
+   * The same for a labelled mirror, whose legs are always flushed. False: a leg of a cluster may have lost writes,
+   * and was not dropped in time. Never rejects.
    */
-  readonly coolExtents?: (name: string, isLabelled?: boolean) => Promise<void>;
+  readonly settleLegs?: (name: string) => Promise<boolean>;
   /** The machine's udev and boot settings; absent: they are neither read nor changed. */
   readonly host?: BootHost;
   readonly sysfsRoot: string;

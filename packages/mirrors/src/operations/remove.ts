@@ -32,9 +32,12 @@ export async function removeMirror(
     return ExitCode.OK;
   }
   // Extents that are hot at the removal stay dirty: the kernel forgets whether their last writes have failed.
-  // A cluster's last node cannot drop a leg during the removal, so no write may be left in a leg's cache.
   const isLabelled = anchoredAs(name, environment) !== null;
-  if (inner.length > 0 || isLabelled) await environment.coolExtents?.(name, isLabelled);
+  if (inner.length > 0 && !isLabelled) await environment.coolExtents?.(name);
+  if (isLabelled && (await environment.settleLegs?.(name)) === false)
+    environment.error(
+      `dmlogctl: a leg of ${name} may have lost writes, and is not dropped yet. The kernel's log names it. If no other node has ${name} up, start it from another leg: dmlogctl up ${name} --from <disk>\n`,
+    );
   // A start that was ended half way leaves inner devices only.
   if (inner.length === 0 || (await deviceLinesOf(name, environment)) !== null)
     await change(environment, command).finally(

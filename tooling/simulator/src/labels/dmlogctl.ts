@@ -62,7 +62,7 @@ export class Dmlogctl {
       terminal: null,
       // The other seeds remove a mirror unflushed, as dmsetup does.
       ...(site.parameters.endsBeforeDrops && {
-        coolExtents: daemonRequests(() => withNames(this.#connect())).coolExtents,
+        settleLegs: daemonRequests(() => withNames(this.#connect())).settleLegs,
       }),
     };
   }

@@ -4,6 +4,7 @@ import {
   EARLIER_FOUNDING_READ,
   READS_THROUGH_REBUILD,
   READS_WITHOUT_STATE,
+  UNAWAITED_DROP,
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
   UNDRAINED_LEGS,
@@ -326,6 +327,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ),
     name: 'end: a writer that leaves and returns at once takes its report of a lost cache along',
     seed: 3_512_504_054,
+    given: UNAWAITED_DROP,
     on: 'all faults and shared labels',
   },
   {
@@ -337,5 +339,11 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: 'join: a node starts with a leg that was pulled under a node without a daemon',
     seed: 3_508_660_149,
     on: 'shared labels',
+  },
+  {
+    ...UNAWAITED_DROP,
+    name: 'end: the last node leaves before the drop of a leg that has failed its flush',
+    seed: 3_612_504_071,
+    on: 'all faults and shared labels',
   },
 ];
