@@ -104,3 +104,6 @@ export const UNAWAITED_DROP = change(
   'log.cluster === undefined',
   'true',
 );
+
+/** DTR does not wait for a write of a labelled log. */
+export const EARLY_DTR = change('daemon/src/logs/write-retry.ts', 'if (leftMs <= 0)', 'if (true)');

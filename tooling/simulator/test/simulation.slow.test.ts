@@ -519,6 +519,10 @@ const STORY_SEEDS = [
   3_508_660_149,
   // The power is cut after a used disk has got the written bits of a first mark, and not the image. The region is copied.
   3_507_505_010,
+  // The state is lost at the suspend of a drop. The old table's last write ends before its DTR and a hand-over.
+  3_707_505_035,
+  // The same, and the witness fails under the lone leg. Its writes wait.
+  3_707_505_020,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

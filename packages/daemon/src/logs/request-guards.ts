@@ -72,6 +72,7 @@ export class RequestGuards {
 
   /** True: the request is answered by `effects`, and the log must not see it. */
   takes(view: FrameView, port: number, effects: Effects): boolean {
+    if (this.retry?.takes(view, port, effects) === true) return true;
     if (this.held?.takes(view, port) !== true) return this.reconnect?.takes(view, port, effects) === true;
     effects.later();
     return true;

@@ -39,6 +39,7 @@ export class WriteRetry {
   #hasFailed: boolean | null;
   /** The kernel asks before the next write, as no write has passed since its RESUME. */
   #isAsked = false;
+  #endByMs: number | null = null;
 
   constructor(init: WriteRetryInit) {
     this.#init = init;
@@ -61,6 +62,22 @@ export class WriteRetry {
     return disk.hasFailedFlush && !this.#hasFailed && isLone();
   }
 
+  /**
+   * Call it for each request, also for those that the log will not see. True: a DTR is put off. After a missed
+   * POSTSUSPEND a write may be changing the epoch, and neither the next table nor a hand-over would wait for it.
+   */
+  takes({ type, seq }: FrameView, port: number, effects: Effects): boolean {
+    if (type === RequestType.GET_RESYNC_WORK) this.#gate.holds(type, effects);
+    if (type !== RequestType.DTR || !this.#init.isWriting()) return false;
+    this.#endByMs ??= performance.now() + RETRY_MS_MAX;
+    const leftMs = this.#endByMs - performance.now();
+    if (leftMs <= 0) return false;
+    const { reply, whenServed } = this.#init;
+    effects.later();
+    void this.#writeEnd(leftMs).then(() => whenServed(() => reply(seq, port, Errno.EAGAIN)));
+    return true;
+  }
+
   /** The log has served a request. Its answer may be changed, or put off. */
   served(view: FrameView, port: number, effects: Effects): void {
     const { type } = view;
@@ -74,12 +91,16 @@ export class WriteRetry {
     }
   }
 
+  #writeEnd(msMax: number): Promise<unknown> {
+    return withTimeout(new Promise<void>((resolve) => this.#waiting.push(resolve)), msMax);
+  }
+
   #delayCount(seq: number, port: number, effects: Effects): void {
     const { disk, write, reply, replyCount, isServed, whenServed } = this.#init;
     const count = effects.first;
     if (effects.reply !== ReplyKind.VALUE || count >= disk.regionCount || !write()) return;
     effects.later();
-    void withTimeout(new Promise<void>((resolve) => this.#waiting.push(resolve)), RETRY_MS_MAX).then(() =>
+    void this.#writeEnd(RETRY_MS_MAX).then(() =>
       isServed() ? replyCount(seq, port, count) : whenServed(() => reply(seq, port, Errno.EAGAIN)),
     );
   }

@@ -2,6 +2,7 @@
 import { change, type Mutation } from '../mutate.js';
 import {
   EARLIER_FOUNDING_READ,
+  EARLY_DTR,
   READS_THROUGH_REBUILD,
   READS_WITHOUT_STATE,
   UNAWAITED_DROP,
@@ -345,5 +346,22 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: 'end: the last node leaves before the drop of a leg that has failed its flush',
     seed: 3_612_504_071,
     on: 'all faults and shared labels',
+  },
+  {
+    ...EARLY_DTR,
+    name: 'end: a hand-over overtakes the last write of a destroyed log',
+    seed: 3_707_505_035,
+    on: 'labels',
+  },
+  {
+    ...change(
+      'daemon/src/logs/write-retry.ts',
+      'GET_RESYNC_WORK) this.#gate.holds(type, effects);',
+      'GET_RESYNC_WORK);',
+    ),
+    name: 'a lone leg that has lost its state takes three queries for a suspend',
+    seed: 3_707_505_020,
+    given: EARLY_DTR,
+    on: 'labels',
   },
 ];
