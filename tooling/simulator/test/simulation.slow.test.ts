@@ -523,6 +523,8 @@ const STORY_SEEDS = [
   3_707_505_035,
   // The same, and the witness fails under the lone leg. Its writes wait.
   3_707_505_020,
+  // The state is lost under a failed last leg, which works again between a retry of the log and a write.
+  3_707_540_079,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -175,6 +175,8 @@ export class LabelLedger extends Ledger {
   override checkWrite(node: number, region: number, to: Disk): void {
     const disk = this.#subject.disks.find((one) => one === to);
     if (disk === undefined || disk.isWritten(region) || !callsComplete(disk, disk)) return;
+    // The kernel writes without marks then, also if the last leg works again just after a failed write of the log.
+    if (this.isAllWritten) return;
     throw new SimulationFailure('I1', `${disk.name} takes a first write that its log lacks`, {
       node,
       region,
