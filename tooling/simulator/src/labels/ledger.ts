@@ -61,6 +61,12 @@ export class LabelLedger extends Ledger {
       this.promisedRegions = Math.max(this.promisedRegions, bio.region + 1);
   }
 
+  /** `up --from` gives up what only other disks have. That is old data from then on. */
+  keepOnly(source: LabelledDisk): void {
+    for (const region of this.#touched)
+      if (!source.isWritten(region) && !hasData(this.acknowledged, region)) this.#touched.delete(region);
+  }
+
   /** A cluster repairs a bad sector by a resync of its region, which then counts as written. */
   allowRepair(regions: Iterable<number>): void {
     if (this.#subject.parameters.clustered) for (const region of regions) this.#mayBeWritten.add(region);

@@ -100,6 +100,7 @@ export class LabelOperator {
     if (harm.needsWord) {
       // `--from` declares the other legs stale.
       for (const disk of disks) if (disk !== source) harm.hit(disk);
+      ledger.keepOnly(source);
       await this.#run(host, `up --from ${source.name}`, (dmlogctl) => dmlogctl.up({ from }));
     } else await this.#run(host, 'up --force', (dmlogctl) => dmlogctl.up({ force: true }));
     this.#forcing = host.command;
