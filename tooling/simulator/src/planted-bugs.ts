@@ -10,6 +10,7 @@ import { LABEL_BUGS } from './labels/bugs.js';
 import { COPIER_BUGS } from './labels/copier-bugs.js';
 import { FIRST_WRITE_BUGS } from './labels/first-write-bugs.js';
 import { STALE_LEG_BUGS } from './labels/stale-leg-bugs.js';
+import { TABLE_END_BUGS } from './labels/table-end-bugs.js';
 import { type Mutation, UNCHECKED_ENDS, WITHOUT_WAIT } from './mutate.js';
 
 /** Older daemons clear regions while another daemon is away, and compare no legs after a node's death. */
@@ -374,4 +375,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...COPIER_BUGS,
   ...FIRST_WRITE_BUGS,
   ...STALE_LEG_BUGS,
+  ...TABLE_END_BUGS,
 ];

@@ -525,6 +525,10 @@ const STORY_SEEDS = [
   3_707_505_020,
   // The state is lost under a failed last leg, which works again between a retry of the log and a write.
   3_707_540_079,
+  // The mirror is taken down during the RESUME of a reload. Its complete legs stay complete.
+  3_707_570_034,
+  // `up --from` gives up a region that only a diverged leg has written.
+  3_707_550_002,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

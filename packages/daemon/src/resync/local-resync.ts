@@ -161,9 +161,11 @@ export class LocalResync {
   /** Plans the resync of a disk log, and returns the subject that its record must describe. Never rejects. */
   async plan(disk: DiskLog, isRead: boolean, subject: ImageSubject | null): Promise<ImageSubject | null> {
     if (subject?.sources !== undefined) return subject;
-    if (subject === null || subject.doubt?.copies === false || !(await this.#mayCopy())) {
+    const isRefused = subject === null || subject.doubt?.copies === false;
+    if (isRefused || !(await this.#mayCopy())) {
       this.copier.plan(BY_KERNEL);
-      return subject;
+      // The record of a copy by the kernel would make complete legs stale.
+      return !isRefused && (await this.#isBeingRemoved()) ? null : subject;
     }
     const verdict = judgeRecord(disk.image, disk.parameters, subject.legs);
     const record = isRead
@@ -214,6 +216,11 @@ export class LocalResync {
       return found?.every(({ holdsWrites }) => holdsWrites !== false) === true ? found : null;
     };
     return (await writableLegs(find, legs.mayWrite)) !== null;
+  }
+
+  /** A labelled device has lost its table since its legs were checked. */
+  async #isBeingRemoved(): Promise<boolean> {
+    return (await this.#init.mirror.labelled?.survey().catch(() => [])) === null;
   }
 
   /** The previous daemon has begun this table. Its record has no survivors any more, and may list a new leg. */

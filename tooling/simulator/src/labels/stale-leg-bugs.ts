@@ -2,14 +2,11 @@
 import { change, type Mutation } from '../mutate.js';
 import {
   EARLIER_FOUNDING_READ,
-  EARLY_DTR,
   READS_THROUGH_REBUILD,
   READS_WITHOUT_STATE,
-  UNAWAITED_DROP,
   UNCLAIMED_IMAGE,
   UNCONFIRMED_DROPS,
   UNDRAINED_LEGS,
-  UNFLUSHED_DOWN,
   UNPROVEN_RETURNS,
   UNTESTED_SOURCES,
 } from '../undone-mends.js';
@@ -300,68 +297,5 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: 'a writer that is being removed looks for the log on the legs of an earlier table',
     seed: 2_708_000_032,
     on: 'shared labels',
-  },
-  {
-    ...change('legs/src/labels/start.ts', 'left.length === 0 || !hasSource', 'true'),
-    name: 'end: a leg that has left is the source of the next start',
-    seed: 3_412_000_113,
-    on: 'all faults and shared labels',
-  },
-  {
-    ...change('daemon/src/local-failover/survivor-check.ts', 'if (isRemoved && ', 'if (false && '),
-    name: 'end: a leg that fails the flush of a removal stays complete',
-    seed: 107_504_041,
-    on: 'labels',
-    given: UNFLUSHED_DOWN,
-  },
-  {
-    ...UNFLUSHED_DOWN,
-    name: "end: a cluster's last node leaves writes in the legs' caches",
-    seed: 108_504_065,
-    on: 'shared labels',
-  },
-  {
-    ...change(
-      'daemon/src/cluster/legs/leg-notes.ts',
-      'if (!this.#host.replica.operational) return [];',
-      'if (directive === null) return [];',
-    ),
-    name: 'end: a writer that leaves and returns at once takes its report of a lost cache along',
-    seed: 3_512_504_054,
-    given: UNAWAITED_DROP,
-    on: 'all faults and shared labels',
-  },
-  {
-    ...change(
-      'daemon/src/cluster/legs/follower.ts',
-      'peerReports?.(true).includes(undefined) === true',
-      'false',
-    ),
-    name: 'join: a node starts with a leg that was pulled under a node without a daemon',
-    seed: 3_508_660_149,
-    on: 'shared labels',
-  },
-  {
-    ...UNAWAITED_DROP,
-    name: 'end: the last node leaves before the drop of a leg that has failed its flush',
-    seed: 3_612_504_071,
-    on: 'all faults and shared labels',
-  },
-  {
-    ...EARLY_DTR,
-    name: 'end: a hand-over overtakes the last write of a destroyed log',
-    seed: 3_707_505_035,
-    on: 'labels',
-  },
-  {
-    ...change(
-      'daemon/src/logs/write-retry.ts',
-      'GET_RESYNC_WORK) this.#gate.holds(type, effects);',
-      'GET_RESYNC_WORK);',
-    ),
-    name: 'a lone leg that has lost its state takes three queries for a suspend',
-    seed: 3_707_505_020,
-    given: EARLY_DTR,
-    on: 'labels',
   },
 ];

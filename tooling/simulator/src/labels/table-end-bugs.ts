@@ -1,0 +1,75 @@
+import { change, type Mutation } from '../mutate.js';
+import { EARLY_DTR, UNAWAITED_DROP, UNFLUSHED_DOWN } from '../undone-mends.js';
+
+/** Bugs that lose what is known of the legs when a table or its daemon ends. */
+export const TABLE_END_BUGS: readonly Mutation[] = [
+  {
+    ...change('legs/src/labels/start.ts', 'left.length === 0 || !hasSource', 'true'),
+    name: 'end: a leg that has left is the source of the next start',
+    seed: 3_412_000_113,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...change('daemon/src/local-failover/survivor-check.ts', 'if (isRemoved && ', 'if (false && '),
+    name: 'end: a leg that fails the flush of a removal stays complete',
+    seed: 107_504_041,
+    on: 'labels',
+    given: UNFLUSHED_DOWN,
+  },
+  {
+    ...UNFLUSHED_DOWN,
+    name: "end: a cluster's last node leaves writes in the legs' caches",
+    seed: 108_504_065,
+    on: 'shared labels',
+  },
+  {
+    ...change(
+      'daemon/src/cluster/legs/leg-notes.ts',
+      'if (!this.#host.replica.operational) return [];',
+      'if (directive === null) return [];',
+    ),
+    name: 'end: a writer that leaves and returns at once takes its report of a lost cache along',
+    seed: 3_512_504_054,
+    given: UNAWAITED_DROP,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...change(
+      'daemon/src/cluster/legs/follower.ts',
+      'peerReports?.(true).includes(undefined) === true',
+      'false',
+    ),
+    name: 'join: a node starts with a leg that was pulled under a node without a daemon',
+    seed: 3_508_660_149,
+    on: 'shared labels',
+  },
+  {
+    ...UNAWAITED_DROP,
+    name: 'end: the last node leaves before the drop of a leg that has failed its flush',
+    seed: 3_612_504_071,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...EARLY_DTR,
+    name: 'end: a hand-over overtakes the last write of a destroyed log',
+    seed: 3_707_505_035,
+    on: 'labels',
+  },
+  {
+    ...change(
+      'daemon/src/logs/write-retry.ts',
+      'GET_RESYNC_WORK) this.#gate.holds(type, effects);',
+      'GET_RESYNC_WORK);',
+    ),
+    name: 'a lone leg that has lost its state takes three queries for a suspend',
+    seed: 3_707_505_020,
+    given: EARLY_DTR,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/resync/local-resync.ts', '!isRefused && (await', 'false && (await'),
+    name: 'end: a removal during a reload makes a good leg stale',
+    seed: 3_707_570_034,
+    on: 'labels',
+  },
+];
