@@ -1,7 +1,8 @@
 import { serialQueue } from '@dmlog/base';
 import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import { acknowledgesWithout, logArguments } from '@dmlog/device-mapper/internal';
-import type { KernelLog, ModelledKernel } from '@dmlog/testing';
+import { Errno } from '@dmlog/protocol';
+import { type KernelLog, type ModelledKernel, RequestError } from '@dmlog/testing';
 import type { ModelledDisk } from './modelled-disk.js';
 
 /** A leg of a table. Without a disk it is the stand-in for a missing leg, which fails all I/O. */
@@ -20,6 +21,14 @@ interface Table {
   /** Regions that the kernel treats as out of sync: it writes them to the first leg alone. */
   readonly outOfSync: Set<number>;
 }
+
+/** Whether the FLUSH that ends this call has succeeded. It fails beside a leg that has missed a first mark. */
+const isFlushed = (call: Promise<void>): Promise<boolean> =>
+  call.then(
+    () => true,
+    (error: unknown) =>
+      error instanceof RequestError && error.errno === Errno.EIO ? false : Promise.reject(error),
+  );
 
 /** A device with the kernel's mirror target (dm-raid1.c), as far as writes, resync and failed legs go. */
 export class ModelledMirror {
@@ -117,14 +126,14 @@ export class ModelledMirror {
     await log.setInSync(region, failed.length === 0 || !holdsWrites);
     if (failed.length > 0) return;
     outOfSync.delete(region);
-    await log.clear(region);
+    await isFlushed(log.clear(region));
   }
 
   async #write({ log, legs, holdsWrites, outOfSync }: Table, regions: readonly number[]): Promise<void> {
     for (const region of regions)
       if (!outOfSync.has(region) && !(await log.isInSync(region))) outOfSync.add(region);
     const marked = regions.filter((region) => !outOfSync.has(region));
-    await log.mark(...marked);
+    if (!(await isFlushed(log.mark(...marked))) && holdsWrites) return void this.#held.push(...regions);
     for (const region of regions) {
       const content = ++this.#writes;
       const targets = marked.includes(region) ? legs : legs.slice(0, 1);
@@ -135,6 +144,6 @@ export class ModelledMirror {
       if (holdsWrites) this.#held.push(region);
       await log.setInSync(region, false);
     }
-    await log.clear(...marked.filter((region) => !outOfSync.has(region)));
+    await isFlushed(log.clear(...marked.filter((region) => !outOfSync.has(region))));
   }
 }
