@@ -105,14 +105,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     ...LONE_WITHOUT_LOG,
     name: 'a lone leg is written though its log has failed',
-    seed: 7_530_056,
+    seed: 7_530_064,
     given: [ANY_WRITTEN, ...FAILING_STAND_IN],
     on: 'labels',
   },
   {
     ...UNWRITTEN_STAND_IN,
     name: 'a stand-in acknowledges an fsync that the last leg has failed',
-    seed: 7_530_005,
+    seed: 7_530_008,
     on: 'labels',
   },
   {

@@ -47,7 +47,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
   },
   {
     name: 'copier: a suspend does not wait for the copies',
-    seed: 8_650_010,
+    seed: 8_650_028,
     on: 'shared labels',
     file: COPIER,
     find: 'if (!this.isBusy) return false;',

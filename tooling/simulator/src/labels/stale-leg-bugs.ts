@@ -22,7 +22,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
     ...UNPROVEN_RETURNS,
     name: 'stale leg: a node that was out of the group needs no witness',
-    seed: 8_575_038,
+    seed: 8_575_042,
     on: 'shared labels',
   },
   {
@@ -109,7 +109,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
     ...READS_THROUGH_REBUILD[0],
     name: 'uncopied write: local reads enter the mirror after a failure',
-    seed: 207_510_202,
+    seed: 207_510_253,
     on: 'labels',
   },
   {
@@ -229,7 +229,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'stale leg: legs change while a node resumes without its daemon',
-    seed: 108_590_074,
+    seed: 108_590_093,
     on: 'shared labels',
     file: 'packages/legs/src/failover/situation.ts',
     find: ' ?? now.absentResumers?.[0]',
