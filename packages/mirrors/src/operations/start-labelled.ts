@@ -264,15 +264,16 @@ function beginEpoch(
     const log = await copies.read();
     const { label, image } = log;
     const now = Math.floor(Date.now() / 1000);
-    const corrected = recordForStart(log, now);
+    const checked = recordForStart(log, now);
+    // First, or a leg whose drop was interrupted would have to leave, which needs the witness.
+    const corrected = (label.isClustered ? null : withReturning(checked ?? log.record, legs)) ?? checked;
     await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), record: corrected, ...change });
     const before = corrected ?? log.record;
     const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
     // A source that has just failed gets no record: the next attempt chooses another.
     const source = isFirstAlone ? copies.members?.find((id) => id === legs[0]?.label.leg) : undefined;
     const record = source === undefined ? before : withSoleSource(before, source, now);
-    const without = recordWithout(record, present, currentBoot(), now) ?? record;
-    const next = withReturning(without, legs) ?? without;
+    const next = recordWithout(record, present, currentBoot(), now) ?? record;
     if (next !== before && !label.isClustered) {
       const changed = image.slice();
       writeImageRecord(changed, next);
@@ -295,18 +296,17 @@ function withSoleSource(record: ImageRecord, source: string, now: number): Image
  * The record with the legs that come back in the table, so that their own copies of the log call them stale. A daemon
  * may be able to read only such a leg, and not the witness that it names. Null: none comes back.
  */
-function withReturning(
-  record: Parameters<typeof writeImageRecord>[1],
-  legs: readonly FoundDisk[],
-): typeof record | null {
+function withReturning(record: ImageRecord, legs: readonly FoundDisk[]): ImageRecord | null {
   const { devices, inTable } = record;
   const missing = devices.slice(inTable);
   const back = missing.filter(({ identity }) => legs.some(({ label }) => label.leg === identity));
   if (back.length === 0) return null;
   const away = missing.filter((leg) => !back.includes(leg));
+  const ordered = [...devices.slice(0, inTable), ...back, ...away];
   return {
     ...record,
-    devices: [...devices.slice(0, inTable), ...back, ...away],
+    devices: ordered,
+    legs: ordered.map(({ identity }) => identity),
     inTable: inTable + back.length,
   };
 }
