@@ -529,6 +529,14 @@ const STORY_SEEDS = [
   3_707_570_034,
   // `up --from` gives up a region that only a diverged leg has written.
   3_707_550_002,
+  // The state is lost in a rebuild, and the table is held. Its reads stay out of the mirror.
+  3_711_520_043,
+  // A node that has lost its state cannot identify its pulled first leg. It reads from the other source.
+  3_812_595_002,
+  // `refresh` comes while a restarted daemon repeats the write that waits for the witness.
+  2_207_401_104,
+  // The power is cut while a drop waits for the witness. `up` takes both legs.
+  3_807_500_105,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

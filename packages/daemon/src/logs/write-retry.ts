@@ -53,7 +53,11 @@ export class WriteRetry {
 
   /** Writes wait at the gate, or the next one will. A suspend would fail them. */
   get isWaiting(): boolean {
-    return this.#isAsked && this.#hasFailed === true && this.#init.isLone();
+    return this.#isAsked && this.#mayHaveFailed && this.#init.isLone();
+  }
+
+  get #mayHaveFailed(): boolean {
+    return this.#hasFailed ?? this.#init.isWriting();
   }
 
   /** The log works again, but the kernel fails writes until the next table. */
@@ -83,7 +87,7 @@ export class WriteRetry {
     const { type } = view;
     if (type === RequestType.RESUME || type === RequestType.IS_REMOTE_RECOVERING)
       this.#isAsked = type === RequestType.RESUME;
-    if (!(this.#hasFailed ?? this.#init.isWriting())) return;
+    if (!this.#mayHaveFailed) return;
     if (type === RequestType.GET_SYNC_COUNT && this.#hasFailed) this.#delayCount(view.seq, port, effects);
     else if (effects.reply === ReplyKind.PAIR && this.#init.isLone()) {
       const holds = this.#gate.holds(type, effects);

@@ -40,7 +40,8 @@ export class LocalReads implements DirectReads {
       );
     // The lost daemon may have answered early. The kernel would then read the target of a rebuild without asking.
     if (this.#log instanceof DiskLog && this.#log.hasLostState) {
-      if (recorded === null && facts.isHeld && labelled !== undefined) return { kind: 'halted' };
+      if (facts.hasWrongFirst && labelled !== undefined)
+        return recorded === null ? { kind: 'halted' } : survivorsOf(recorded, this.#mirror.failures.unsound);
       if (recorded !== null && isRebuiltFromFirst(recorded)) return verdictOf(recorded, null);
     }
     if (recorded !== null && !facts.hasWrongFirst && this.#copier?.rebuildsFromSeveral === true)

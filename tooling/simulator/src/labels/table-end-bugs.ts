@@ -72,4 +72,40 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 3_707_570_034,
     on: 'labels',
   },
+  {
+    ...change(
+      'daemon/src/read-path/local-reads.ts',
+      'if (facts.hasWrongFirst && labelled',
+      'if (recorded === null && facts.isHeld && labelled',
+    ),
+    name: 'lost state: a held table with a stale leg takes reads',
+    seed: 3_711_520_043,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/cluster/resync/shared-copier.ts', '? heldPlan : lastPlan', '? null : lastPlan'),
+    name: 'lost state: a node that cannot identify its first leg keeps reads on it',
+    seed: 3_812_595_002,
+    on: 'all faults and shared labels',
+  },
+  {
+    ...change(
+      'daemon/src/logs/write-retry.ts',
+      '&& this.#mayHaveFailed &&',
+      '&& this.#hasFailed === true &&',
+    ),
+    name: 'end: refresh fails the writes that a restarted daemon keeps waiting',
+    seed: 2_207_401_104,
+    on: 'labels',
+  },
+  {
+    ...change(
+      'mirrors/src/operations/start-labelled.ts',
+      'record: corrected, ...change });',
+      'record: checked, ...change });',
+    ),
+    name: 'end: up lets a leg leave that is there, and needs the witness for that',
+    seed: 3_807_500_105,
+    on: 'labels',
+  },
 ];

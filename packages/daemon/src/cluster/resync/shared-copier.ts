@@ -269,7 +269,8 @@ export class SharedCopier implements ServedCopier {
    */
   #planForRead({ region, isWrite }: Query): CopyPlan | null {
     const { replica } = this.#init.host;
-    const plan = this.#plan ?? (replica.operational ? null : this.#init.coordinator.lastPlan);
+    const { heldPlan, lastPlan } = this.#init.coordinator;
+    const plan = this.#plan ?? (replica.operational ? heldPlan : lastPlan);
     const hasOthers =
       plan === this.#plan ? plan?.copiesBeforeReads : plan?.sources.some((leg) => leg !== plan.legs[0]);
     if (isWrite || hasOthers !== true || replica.isInSync(region)) return null;
