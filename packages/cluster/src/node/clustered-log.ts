@@ -294,7 +294,8 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     // loaded may reach the kernel after its RESUME has begun.
     if (this.state === 'resuming' || this.state === 'constructed') return effects.value(0);
     // A full count erases the letter of a leg that has failed the last fsync (dm-raid1.c, reset_ms_flags).
-    if (replica.mirror === 'suspending')
+    // After the suspend, the next table could take the event of a first full count for a failure.
+    if (replica.mirror === 'suspending' || (this.state === 'suspended' && !this.toldAll))
       return effects.value(Math.min(replica.inSyncCount, this.parameters.regionCount - 1));
     // A log that was refused, or is suspended and out of the group, answers 0, so that the kernel does not
     // wait 15 s.

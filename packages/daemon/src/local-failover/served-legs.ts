@@ -42,6 +42,8 @@ export interface ServedLegsInit extends LateAnswers {
   readonly previous: () => Served | null;
   /** The kernel has loaded another table with this log, and has not resumed it. */
   readonly hasWaitingTable: () => boolean;
+  /** See `SyncCountInit`. */
+  readonly hasNextTable: () => boolean;
   /** The places in the table of legs that have failed a copy of the daemon. */
   readonly failedCopies: () => readonly number[];
   /** See `DeviceIoInit`. */

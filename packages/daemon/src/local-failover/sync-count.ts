@@ -14,6 +14,8 @@ interface SyncCountInit extends LateAnswers {
   /** Absent: the legs' writes cannot be counted. */
   readonly writeCounters?: Legs['writeCounters'] | undefined;
   readonly hasWaitingTable?: () => boolean;
+  /** Another table of the mirror is loaded or has begun. */
+  readonly hasNextTable: () => boolean;
   /** `as-is`: a forgotten failure does no harm. `short`: never full. `checked`: full if no leg has failed. */
   readonly policy: () => 'as-is' | 'short' | 'checked';
 }
@@ -46,7 +48,8 @@ export class SyncCount {
         count: () => log.summary().inSyncCount,
         awaitsFullCount: () => this.fullCounts === 0,
         check: (msMax) => letters.check(msMax),
-        mayHaveFailedLeg: () => letters.mayShowFailure || (this.isSuspending && log.state === 'live'),
+        mayHaveFailedLeg: () =>
+          letters.mayShowFailure || (this.isSuspending && log.state === 'live') || this.#isTooLate,
         mayBeSuspending: init.hasWaitingTable,
         onCount: (count) => this.#record(count),
         ...init,
@@ -63,6 +66,11 @@ export class SyncCount {
     return this.fullCounts > 1 && this.#init.letters.eventReads.lastQuietRead <= this.#readsAtFull.last;
   }
 
+  /** The worker runs on after its suspend. The next table would take the event of its first full count for a failure. */
+  get #isTooLate(): boolean {
+    return this.fullCounts === 0 && this.#init.log.state === 'suspended' && this.#init.hasNextTable();
+  }
+
   /** The previous daemon has sent the kernel no full count after all. Call it once at most. */
   wasNotFull(): void {
     if (this.#init.wasFull) this.fullCounts--;
@@ -76,7 +84,7 @@ export class SyncCount {
     this.#guard.observe(effects.first >= regionCount);
     if (effects.first < regionCount) return;
     const policy = this.#init.policy();
-    if (policy === 'short') effects.value(regionCount - 1);
+    if (policy === 'short' || this.#isTooLate) effects.value(regionCount - 1);
     else if (policy === 'checked' && this.#guard.takes(seq, port)) effects.later();
     else this.#record(regionCount);
   }

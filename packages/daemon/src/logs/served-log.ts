@@ -137,6 +137,7 @@ export class ServedLog implements Served, IoTable {
       standby: this.#standby,
       previous: () => this.#previous(),
       hasWaitingTable: () => this.#otherTables().some(({ log }) => log.state === 'constructed'),
+      hasNextTable: () => this.#otherTables().some(({ log }) => log.state !== 'suspended'),
       failedCopies: () => this.copier?.failedLegs ?? [],
       checkHotWrites: () => this.hot && init.checkHotWrites?.(),
       writeCounters: this.legs?.writeCounters?.bind(this.legs),

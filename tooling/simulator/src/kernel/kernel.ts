@@ -52,6 +52,7 @@ export class Kernel {
   #deferred: Bio[] = [];
   /** Of tables that were live. */
   #pastEvents = 0;
+  #replaced: Mirror | null = null;
   #inFlight = 0;
   /** Those of them that are writes or flushes, as sysfs counts them. */
   writesInFlight = 0;
@@ -91,9 +92,9 @@ export class Kernel {
     return this.#live?.mirror ?? null;
   }
 
-  /** `event_nr`: only what a live table raises is heard. */
+  /** `event_nr`. A replaced table is heard until it is destroyed (dm.c, __bind). */
   get events(): number {
-    return this.#pastEvents + (this.live?.events ?? 0);
+    return this.#pastEvents + (this.live?.events ?? 0) + (this.#replaced?.events ?? 0);
   }
 
   /** Of the table that was loaded and not yet resumed; 0: there is none. */
@@ -273,11 +274,13 @@ export class Kernel {
       const before = this.#live;
       this.#isSwapping = false;
       this.#inactive = null;
-      this.#pastEvents = this.events;
+      this.#replaced = before?.mirror ?? null;
       next.mirror.events = 0;
       this.#live = next;
       yield* this.#resumeLive(next.mirror);
       if (before !== null) yield* this.#destroy(before);
+      this.#pastEvents += this.#replaced?.events ?? 0;
+      this.#replaced = null;
     } else if (this.#live !== null && this.suspended) {
       this.#live.mirror.hash.noteLeftOver();
       yield* this.#resumeLive(this.#live.mirror);
