@@ -22,7 +22,7 @@ function planOf(order: string): CopyPlan {
 const seenAs = (letters: string): SeenLeg[] =>
   [...letters].map((health, at) => ({ health, deviceNumber: String(at) }) as SeenLeg);
 
-const endsEarlierIo = async (): Promise<boolean> => true;
+const IDLE = { endsEarlierIo: async () => true, canRead: async () => true, mayBeSuspending: () => false };
 
 it.each([
   ['the first leg works', 'AAA', 'AAA', '', true],
@@ -35,8 +35,8 @@ it.each([
 ])('an uncopied region where %s', async (_, before, after, dead, isInSync) => {
   const repeat = vi.fn();
   const reads = new UncopiedReads({
+    ...IDLE,
     readLetters: vi.fn(async () => seenAs(after)).mockResolvedValueOnce(seenAs(before)),
-    endsEarlierIo,
     canRead: async (number) => !dead.includes(number) || Promise.reject(new Error('EIO')),
     repeat,
   });
@@ -58,9 +58,9 @@ it.each([
     return ends;
   });
   const reads = new UncopiedReads({
+    ...IDLE,
     readLetters: async () => seenAs(letters),
     endsEarlierIo: endLate,
-    canRead: async () => true,
     repeat,
   });
   reads.check(QUERY, planOf('sts'));
@@ -69,14 +69,26 @@ it.each([
   expect(reads.takeAnswer(QUERY.region)).toBe(isInSync);
 });
 
-it('leaves the query to the log if the target would be read before a source', () => {
-  const reads = new UncopiedReads({ readLetters: vi.fn(), endsEarlierIo, canRead: vi.fn(), repeat: vi.fn() });
-  expect(reads.check(QUERY, planOf('sst'))).toBe(false);
+it.each([
+  ['AAA', false],
+  ['RAA', null],
+])('a target that would be read before a source, and the letters %s', async (letters, isInSync) => {
+  const repeat = vi.fn();
+  const reads = new UncopiedReads({ ...IDLE, readLetters: async () => seenAs(letters), repeat });
+  expect(reads.check(QUERY, planOf('sst'))).toBe(true);
+  await vi.waitFor(() => expect(repeat).toHaveBeenCalledWith(QUERY));
+  expect(reads.takeAnswer(QUERY.region)).toBe(isInSync);
+});
+
+it('leaves such a query to the log if a write or a suspend waits for it', () => {
+  const init = { ...IDLE, readLetters: vi.fn(), repeat: vi.fn() };
+  expect(new UncopiedReads(init).check(QUERY, planOf('sst'), true)).toBe(false);
+  expect(new UncopiedReads({ ...init, mayBeSuspending: () => true }).check(QUERY, planOf('sst'))).toBe(false);
 });
 
 it('tests a leg once while the kernel repeats its query, and answers the last query', async () => {
   const [repeat, canRead] = [vi.fn(), vi.fn(async () => true)];
-  const reads = new UncopiedReads({ readLetters: async () => seenAs('AAA'), endsEarlierIo, canRead, repeat });
+  const reads = new UncopiedReads({ ...IDLE, readLetters: async () => seenAs('AAA'), canRead, repeat });
   for (const seq of [1, 2]) {
     expect(reads.takeAnswer(QUERY.region)).toBeNull();
     reads.check({ ...QUERY, seq }, planOf('sts'));
@@ -91,7 +103,7 @@ it.each([
 ])('without a source, a query that may be for a write finds the letters %s', async (letters, isInSync) => {
   const repeat = vi.fn();
   const readLetters = async (): Promise<SeenLeg[]> => seenAs(letters);
-  const reads = new UncopiedReads({ readLetters, endsEarlierIo, canRead: async () => false, repeat });
+  const reads = new UncopiedReads({ ...IDLE, readLetters, canRead: async () => false, repeat });
   reads.check(QUERY, planOf('sts'), true);
   await vi.waitFor(() => expect(repeat).toHaveBeenCalled());
   expect(reads.takeAnswer(QUERY.region)).toBe(isInSync);

@@ -49,6 +49,7 @@ export class CoreLog implements DirtyLog {
   readonly #work: ResyncWork;
   readonly #store: StateStore;
   #resyncState = 0;
+  #interruptedResyncState = 0;
   /** The kernel used this log before, with a daemon whose state is gone. */
   protected readonly reconnected: boolean;
   /** Everything is in sync from RESUME on. */
@@ -127,6 +128,11 @@ export class CoreLog implements DirtyLog {
   setResyncState(saved: number): void {
     this.#resyncState = saved;
     this.commit();
+  }
+
+  /** What an earlier daemon has passed to {@link setResyncState} in a first RESUME that it did not finish, or 0. */
+  get interruptedResyncState(): number {
+    return this.#interruptedResyncState;
   }
 
   /** False: what is not in sync stays so until the next table. */
@@ -211,8 +217,9 @@ export class CoreLog implements DirtyLog {
     const found = this.#store.find(memory, this.sections(), isLabelled);
     if (typeof found === 'string') return found;
     if (found.kept === null) {
-      // Each RESUME of a labelled log is planned, and the plan of an interrupted one names the complete legs.
-      if (isLabelled) this.#resyncState = found.flags >>> RESYNC_STATE_SHIFT;
+      this.#interruptedResyncState = found.flags >>> RESYNC_STATE_SHIFT;
+      // Each RESUME of a labelled log is planned anew, so nothing acts on the old plan.
+      if (isLabelled) this.#resyncState = this.#interruptedResyncState;
       return null;
     }
     this.#state = found.state;

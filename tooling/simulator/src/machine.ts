@@ -1,7 +1,7 @@
 import { DaemonProcess } from './daemon-process.js';
 import { Device } from './device.js';
 import type { Run } from './device-host.js';
-import { excuse } from './excuses.js';
+import { excuse, playsLaterSeries } from './excuses.js';
 import type { Ground } from './ground.js';
 import type { Kernel } from './kernel/kernel.js';
 import { bootKernel, type KernelShared } from './kernel/shared.js';
@@ -317,6 +317,7 @@ export class Machine {
       },
       dmsetup: (args, input) => this.#dmsetup(args, input),
       ...(parameters.fencing === undefined ? {} : { askFence: around.askFence }),
+      ...(parameters.fencing !== undefined && playsLaterSeries() ? { nodeIds: parameters.nodeIds } : {}),
       onJoin: around.onJoin,
       story: around.story === null ? null : (line) => around.story?.(`node ${nodeId}${line}`),
       fail: around.fail,

@@ -537,6 +537,14 @@ const STORY_SEEDS = [
   2_207_401_104,
   // The power is cut while a drop waits for the witness. `up` takes both legs.
   3_807_500_105,
+  // The daemon dies in the RESUME of a bare rebuild. Both sources stay complete.
+  4_001_401_025, 4_005_000_145,
+  // A bare rebuild waits for fencing, and its first leg has a bad sector. The read waits for the copy.
+  4_010_420_010,
+  // A daemon dies after it has loaded a table without its failed log device. The next one clears that table.
+  4_013_544_028,
+  // Two rebooted nodes start the mirror while a third is cut off with a write. They wait for its fencing.
+  4_002_000_130,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -1,11 +1,27 @@
 import { type Dmsetup, type LiveDevice, parseLines, withLegs } from '@dmlog/device-mapper';
-import { deviceOf } from '../failover/tables.js';
+import { deviceOf, withLogInMemory } from '../failover/tables.js';
 
 /** A running command resumes the table that it has loaded within this time. */
 const ABANDONED_MS = 2000;
 
 const withoutLegs = (lines: readonly string[]): string =>
   lines.map((line) => withLegs(line, [], false)).join('\n');
+
+const inactiveLines = async (run: Dmsetup, device: LiveDevice | null): Promise<string[]> =>
+  device?.state === 'waiting' ? parseLines(await run(['table', '--inactive', device.name])) : [];
+
+/**
+ * Clears the table with which an earlier daemon was about to give up a log device. Call it under the table lock.
+ * Returns whether there was one.
+ */
+export async function clearTableWithoutLog(run: Dmsetup, uuid: string): Promise<boolean> {
+  const device = await deviceOf(run, uuid);
+  const lines = await inactiveLines(run, device);
+  if (device === null || withoutLegs(lines) === withoutLegs(device.lines)) return false;
+  if (withoutLegs(lines) !== withoutLegs(withLogInMemory(device, uuid).lines)) return false;
+  await run(['clear', device.name]);
+  return true;
+}
 
 /**
  * Clears a table that was loaded and never resumed, as when a daemon ended between the two. Such a table
@@ -27,8 +43,7 @@ export class AbandonedTable {
    */
   async deviceOf(run: Dmsetup, uuid: string, isUrgent: boolean): Promise<LiveDevice | null> {
     const device = await deviceOf(run, uuid);
-    const lines =
-      device?.state === 'waiting' ? parseLines(await run(['table', '--inactive', device.name])) : [];
+    const lines = await inactiveLines(run, device);
     if (
       device === null ||
       lines.length === 0 ||

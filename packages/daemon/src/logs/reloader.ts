@@ -5,6 +5,7 @@ import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { withDaemonLock } from '../devices/table-lock.js';
 import { isBeingReplaced } from '../failover/tables.js';
+import { clearTableWithoutLog } from '../local-failover/abandoned-table.js';
 
 /**
  * A reload waits this long, because several logs may need one after the same event, or several nodes may die
@@ -112,11 +113,13 @@ export class Reloader {
     const { uuid } = host;
     try {
       const run = this.#run;
-      const mirrors = await withDaemonLock(this.#lock, this.#logger, uuid, async (isLate) =>
-        isLate && (await isBeingReplaced(run, host))
-          ? null
-          : reloadMirrors(run, uuid, (lines, name) => completeLegsFirst(run, name, lines)),
-      );
+      const reload = () => reloadMirrors(run, uuid, (lines, name) => completeLegsFirst(run, name, lines));
+      const mirrors = await withDaemonLock(this.#lock, this.#logger, uuid, async (isLate) => {
+        if (isLate && (await isBeingReplaced(run, host))) return null;
+        const found = await reload();
+        const isBlocked = found.some(({ outcome }) => outcome === 'at-work');
+        return isBlocked && (await clearTableWithoutLog(run, uuid)) ? reload() : found;
+      });
       if (mirrors === null) return;
       if (mirrors.length === 0) throw new Error(`no mirror has a log of this uuid`);
       for (const { name, outcome } of mirrors) {

@@ -2,8 +2,10 @@ import { withTimeout } from '@dmlog/base';
 import { type LegIo, type LegPlace, openLegs } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
+  decodeResync,
   describes,
   FROM_FIRST_LEG,
+  isDaemonCopying,
   planResync,
   planUnfinishedDrop,
   ResyncMode,
@@ -225,7 +227,8 @@ export class LocalResync {
 
   /** The previous daemon has begun this table. Its record has no survivors any more, and may list a new leg. */
   get #wasBegun(): boolean {
-    return this.#log.parameters.labelled === true && this.copier.sourceCount > 1;
+    const plan = decodeResync(this.#log.resyncState || this.#log.interruptedResyncState);
+    return isDaemonCopying(plan) && plan.legs.length > 1;
   }
 
   /** The image's record, unless a leg that it calls complete may lack acknowledged data. */

@@ -229,4 +229,28 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: '? this.#isLiveBare()',
     replace: '? true',
   },
+  {
+    name: 'a restart in the RESUME of a bare rebuild makes a source stale',
+    seed: 4_005_000_145,
+    on: 'hot extents and dead legs',
+    file: 'packages/daemon/src/resync/local-resync.ts',
+    find: ' || this.#log.interruptedResyncState',
+    replace: '',
+  },
+  {
+    name: 'a read that the first leg of a bare cluster has failed does not wait for its copy',
+    seed: 4_010_420_010,
+    on: 'all faults and shared dead legs',
+    file: 'packages/daemon/src/cluster/resync/uncopied-reads.ts',
+    find: "first === undefined || first.health === 'A'",
+    replace: 'true',
+  },
+  {
+    name: 'an abandoned table without the log device keeps every reload out',
+    seed: 4_013_544_028,
+    on: 'dead log and dead legs',
+    file: 'packages/daemon/src/logs/reloader.ts',
+    find: 'return isBlocked &&',
+    replace: 'return false &&',
+  },
 ];

@@ -102,6 +102,7 @@ export class SharedCopier implements ServedCopier {
       readLetters: legHealthReader(init.coordinator.devices.ask, host.uuid),
       endsEarlierIo,
       canRead,
+      mayBeSuspending: () => copies.mayBeSuspending,
       repeat,
     });
     this.#writes = new UncopiedWrites({

@@ -1,4 +1,4 @@
-import { withTimeout } from '@dmlog/base';
+import { POLL_MS, sleep, withTimeout } from '@dmlog/base';
 import { type CopyPlan, readsStaleLast, type SeenLeg } from '@dmlog/legs/internal';
 import { STATUS_MS_MAX } from '../../leg-health/end-check.js';
 import type { Query } from './held-queries.js';
@@ -8,13 +8,16 @@ interface UncopiedReadsInit {
   /** False: a leg hangs. */
   readonly endsEarlierIo: (deviceNumbers: readonly string[]) => Promise<boolean>;
   readonly canRead: (deviceNumber: string, offsetSectors: number) => Promise<boolean>;
+  /** A suspend waits for the query. */
+  readonly mayBeSuspending: () => boolean;
   /** Has the kernel ask again. */
   readonly repeat: (query: Query) => void;
 }
 
 /**
  * Finds the answer to IN_SYNC for a region of a rebuild that cannot be copied now: its target has failed, or the copy
- * waits for another node. "No" would fail the read if the first leg died (rule: stale legs are read last).
+ * waits for another node. "No" would fail the read if the first leg died (rule: stale legs are read last). If the
+ * order of the legs does not allow "yes", such a read waits for the copy.
  */
 export class UncopiedReads {
   readonly #init: UncopiedReadsInit;
@@ -35,12 +38,12 @@ export class UncopiedReads {
   }
 
   /**
-   * Checks the sources, and has the kernel repeat the query. False: the order of the legs allows only "no".
+   * Checks the sources, and has the kernel repeat the query. False: the log has to answer now.
    *
    * @param mayBeForWrite "no" would send that write to the first leg alone, unless a leg has a letter.
    */
   check(query: Query, plan: CopyPlan, mayBeForWrite = false): boolean {
-    if (!readsStaleLast(plan)) return false;
+    if (!readsStaleLast(plan) && (mayBeForWrite || this.#init.mayBeSuspending())) return false;
     this.#waiting = query;
     if (!this.#isChecking) void this.#answer(plan, mayBeForWrite);
     return true;
@@ -48,13 +51,21 @@ export class UncopiedReads {
 
   async #answer(plan: CopyPlan, mayBeForWrite: boolean): Promise<void> {
     this.#isChecking = true;
-    let isInSync = await this.#hasSource(plan);
+    let isInSync = await (readsStaleLast(plan) ? this.#hasSource(plan) : this.#refuseOrPause());
     if (isInSync === false && mayBeForWrite)
       isInSync = (await this.#readLetters())?.every(({ health }) => health === 'A') ?? null;
     this.#isChecking = false;
     if (this.#waiting === null) return;
     this.#found = isInSync === null ? null : { region: this.#waiting.region, isInSync };
     this.#init.repeat(this.#waiting);
+  }
+
+  /** False while the kernel would read the first leg. It asks again if that read fails. */
+  async #refuseOrPause(): Promise<false | null> {
+    const [first] = (await this.#readLetters()) ?? [];
+    if (first === undefined || first.health === 'A') return false;
+    await sleep(POLL_MS.progress, { ref: false });
+    return null;
   }
 
   /**
