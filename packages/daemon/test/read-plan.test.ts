@@ -27,6 +27,8 @@ describe('the table for reads', () => {
     ['is linear for one', [legs(A)], [], '0 6000 linear 8:0 0'],
     ['has a leg last that has failed a read', [legs(A, B)], ['8:0'], SWAPPED],
     ['has the leg last that has failed last', [legs(A, B)], ['8:16', '8:0'], SWAPPED],
+    ['takes legs by their places', [{ kind: 'places', places: [0, 1] }], [], BOTH],
+    ['is the mirror for places of another table', [{ kind: 'places', places: [3] }], [], INDIRECT],
     ['is the mirror if the log is unsure', [{ kind: 'unsure', why: '' }], [], INDIRECT],
     ["is the mirror without the table's first leg", [legs(B, C)], [], INDIRECT],
     ['is the mirror for a leg of another table', [legs(A, { ...B, offsetSectors: 0 })], [], INDIRECT],

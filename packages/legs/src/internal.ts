@@ -152,6 +152,7 @@ export { legName, OUTDATED_LOG, UNREADABLE_LOG, untrustedImageMessage } from './
 export { areReadLast, legReadNext, withStaleSecond } from './read-order.js';
 export {
   BY_KERNEL,
+  completePlacesOf,
   copiesQueried,
   countsCopies,
   decodeResync,

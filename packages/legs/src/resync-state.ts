@@ -55,6 +55,12 @@ export const copiesQueried = (state: ResyncState): boolean =>
 export const failedLegsOf = (state: ResyncState): readonly number[] =>
   copiesQueried(state) ? [] : state.legs;
 
+/** The places of the complete legs of a table whose resync has not ended. Null: all are, or the state does not say which. */
+export function completePlacesOf({ mode, legs }: ResyncState): readonly number[] | null {
+  if (mode === ResyncMode.KERNEL) return [0];
+  return mode === ResyncMode.REBUILD || mode === ResyncMode.ON_DEMAND ? legs : null;
+}
+
 /**
  * Whether the daemon may answer "in sync" before a region is copied. The kernel then writes the region to all
  * legs, which is right. But it would also read any leg once the first has failed a read. So all legs must be

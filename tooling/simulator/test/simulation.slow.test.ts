@@ -545,6 +545,8 @@ const STORY_SEEDS = [
   4_013_544_028,
   // Two rebooted nodes start the mirror while a third is cut off with a write. They wait for its fencing.
   4_002_000_130,
+  // The next daemon cannot read the log of a rebuild whose writes are held. Reads stay out of the mirror.
+  4_107_401_093,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -14,7 +14,7 @@ export class LocalReads implements DirectReads {
   readonly #log: DirtyLog;
   readonly #mirror: ServedLegs;
   readonly #counters: ServedCounters;
-  readonly #copier: Pick<Copier, 'hasAnsweredEarly' | 'rebuildsFromSeveral'> | undefined;
+  readonly #copier: Pick<Copier, 'hasAnsweredEarly' | 'rebuildsFromSeveral' | 'completePlaces'> | undefined;
 
   constructor(log: DirtyLog, mirror: ServedLegs, counters: ServedCounters, copier: Copier | undefined) {
     this.#copier = copier;
@@ -28,6 +28,20 @@ export class LocalReads implements DirectReads {
   }
 
   verdict(): ReadVerdict {
+    const verdict = this.#verdictByRecord();
+    const places = verdict.kind === 'unsure' && this.#mayHaveUncopiedWrites && this.#copier?.completePlaces;
+    return places ? { kind: 'places', places } : verdict;
+  }
+
+  /** Rule: no read beside an uncopied write. The copier's state outlives a daemon that could read the record. */
+  get #mayHaveUncopiedWrites(): boolean {
+    const { facts, isInSync } = this.#mirror;
+    const log = this.#log;
+    if (!(log instanceof DiskLog) || log.hasLostState || facts.hasWrongFirst || isInSync) return false;
+    return this.#copier?.hasAnsweredEarly === true || this.#copier?.rebuildsFromSeveral === true;
+  }
+
+  #verdictByRecord(): ReadVerdict {
     const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync, labelled } =
       this.#mirror;
     const { needsTable } = this.#log.summary();

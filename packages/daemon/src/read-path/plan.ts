@@ -37,14 +37,21 @@ export function wantedPath(
   });
   if (verdict.kind === 'unsure') return indirect(verdict.why);
   const inTable = legsIn(writes.lines[0] as string);
-  const places = verdict.legs.map(({ deviceNumber, offsetSectors }) =>
+  const complete =
+    verdict.kind === 'legs'
+      ? verdict.legs
+      : inTable.flatMap(({ device, offsetSectors }, at) =>
+          verdict.places.includes(at) ? { deviceNumber: device, name: device, offsetSectors } : [],
+        );
+  const places = complete.map(({ deviceNumber, offsetSectors }) =>
     inTable.findIndex((leg) => leg.device === deviceNumber && leg.offsetSectors === offsetSectors),
   );
   // Only the first leg of a table gets every write for certain.
-  const lacksFirst = places[0] !== 0 && verdict.mayOmitFirst !== true;
+  const lacksFirst =
+    verdict.kind === 'legs' ? places[0] !== 0 && verdict.mayOmitFirst !== true : places.length === 0;
   if (verdicts.length > 1 || lacksFirst || places.includes(-1)) return indirect('its table is changing');
   const rank = ({ deviceNumber }: LegPlace): number => demoted.indexOf(deviceNumber);
-  const legs = [...verdict.legs].sort((a, b) => rank(a) - rank(b));
+  const legs = [...complete].sort((a, b) => rank(a) - rank(b));
   const tableLegs = legs.map(({ deviceNumber, offsetSectors }) => ({ device: deviceNumber, offsetSectors }));
   return { path: 'direct', line: readsLine(sectors, tableLegs), legs };
 }

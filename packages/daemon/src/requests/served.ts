@@ -70,6 +70,8 @@ export interface ServedCopier {
 export type ReadVerdict =
   /** Each of these has all acknowledged data for as long as the table is live. In the table's order. */
   | { readonly kind: 'legs'; readonly legs: readonly LegPlace[]; readonly mayOmitFirst?: true }
+  /** The same, by their places in the table: the record cannot be read. */
+  | { readonly kind: 'places'; readonly places: readonly number[] }
   /** Only the mirror itself knows which leg to read. */
   | { readonly kind: 'unsure'; readonly why: string }
   /** No leg may be read: a cluster is changing the legs, or the first leg is stale. */

@@ -1,6 +1,7 @@
 import type { CopyFailure, LegIo, openLegs } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
+  completePlacesOf,
   copiesQueried,
   countsCopies,
   decodeResync,
@@ -166,6 +167,11 @@ export class Copier implements ServedCopier {
   /** The legs that the plan copies from. It outlives the daemon. */
   get sourceCount(): number {
     return isDaemonCopying(this.#state) ? this.#state.legs.length : 0;
+  }
+
+  /** See `completePlacesOf`. */
+  get completePlaces(): readonly number[] | null {
+    return completePlacesOf(this.#state);
   }
 
   /** After a failure such a rebuild may call a region in sync that its target lacks. */

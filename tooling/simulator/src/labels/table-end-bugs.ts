@@ -108,4 +108,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 3_807_500_105,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/read-path/local-reads.ts', 'return places ?', 'return false ?'),
+    name: 'end: a daemon that cannot read the log of a rebuild sends reads through the mirror',
+    seed: 4_107_401_093,
+    on: 'labels',
+  },
 ];
