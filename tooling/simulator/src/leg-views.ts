@@ -33,7 +33,10 @@ export function legViews(
   return {
     mirror: (done, withLetters) =>
       later(() => {
-        const hasFailedLeg = withLetters === true && showsHiddenFailure(device);
+        const hasFailedLeg =
+          withLetters === 'always'
+            ? showsFailure(device)
+            : withLetters === true && showsHiddenFailure(device);
         unsettled();
         done(null, { name: device.name, events: device.kernel.events, hasFailedLeg });
       }),
@@ -82,8 +85,9 @@ export function legViews(
   };
 }
 
-const showsHiddenFailure = ({ volume, kernel }: Device): boolean =>
-  !volume.parameters.handlesErrors && /[DFS]/.test(kernel.live?.letters ?? '');
+const showsFailure = ({ kernel }: Device): boolean => /[DFS]/.test(kernel.live?.letters ?? '');
+const showsHiddenFailure = (device: Device): boolean =>
+  !device.volume.parameters.handlesErrors && showsFailure(device);
 
 /** The letters of a mirror, by the uuid of its log. */
 export const hidesFailedLeg =

@@ -112,11 +112,11 @@ export class LegFlusher {
    * Queries device-mapper for the mirror's device. Null if there is no access to device-mapper, if no mirror
    * holds the log device, or if the mirror is being removed.
    *
-   * @param withLetters also read the health letters of a table that hides failures. Not before RESUME was
-   *   answered, because the kernel then sends a request to the log.
+   * @param withLetters also read the health letters: `always`, or of a table that hides failures. Not before
+   *   RESUME was answered, because the kernel then sends a request to the log.
    * @throws DeviceError `ERR_LEG_FLUSH` if the query fails.
    */
-  async mirror(withLetters = false): Promise<MapperDevice | null> {
+  async mirror(withLetters: boolean | 'always' = false): Promise<MapperDevice | null> {
     if (this.#control === null) return null;
     if (withLetters) this.#letterQueries++;
     try {
@@ -126,7 +126,7 @@ export class LegFlusher {
       this.#hidesFailures = run !== null && hidesFailures(await this.#control.table(holder));
       // The letters are read first, because the kernel raises the event before it resets them.
       const letters =
-        run !== null && withLetters && this.#hidesFailures
+        run !== null && (withLetters === 'always' || (withLetters && this.#hidesFailures))
           ? { hasFailedLeg: await hasFailedLeg(run, holder) }
           : {};
       return { ...(await this.#control.device(holder)), ...letters };

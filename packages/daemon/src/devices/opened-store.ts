@@ -164,7 +164,10 @@ export interface Legs {
   /** `major:minor` of the legs of the last flush that succeeded. Absent: they are not known. */
   flushed?(): readonly string[];
   /** Queries device-mapper for the mirror's device, which is null if there is none. Absent: no access. */
-  mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void, withLetters?: boolean): void;
+  mirror?(
+    done: (error: Error | null, mirror: MapperDevice | null) => void,
+    withLetters?: boolean | 'always',
+  ): void;
   /** Absent: the kernel's counts cannot be read. */
   writeCounters?(): Promise<WriteCounters>;
   /** Whether the table lacked `handle_errors` at the last {@link mirror}. */

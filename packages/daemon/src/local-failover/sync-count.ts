@@ -66,6 +66,11 @@ export class SyncCount {
     return this.fullCounts > 1 && this.#init.letters.eventReads.lastQuietRead <= this.#readsAtFull.last;
   }
 
+  /** {@link hasReportedFull} is a guess about the previous daemon, or only `dmsetup status` has got that count. */
+  get isGuessed(): boolean {
+    return this.#init.wasFull || (this.hasReportedFull && this.fullCounts === 0);
+  }
+
   /** The worker runs on after its suspend. The next table would take the event of its first full count for a failure. */
   get #isTooLate(): boolean {
     return this.fullCounts === 0 && this.#init.log.state === 'suspended' && this.#init.hasNextTable();

@@ -29,6 +29,8 @@ export interface IoTable {
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
   readonly counters: ServedCounters;
+  /** Only the letters tell whether the next event is that of the sync, or a failure. */
+  readonly isEventAmbiguous?: boolean;
   /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null;
 }
@@ -302,7 +304,8 @@ export class DeviceIo {
   #findFailure(legs: Legs, end: CheckDone, isForOthers = false): void {
     const { interrupted } = this.#init;
     const seen: CheckDone = (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror));
-    const query = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, true));
+    const letters = this.#init.table()?.isEventAmbiguous === true ? 'always' : true;
+    const query = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, letters));
     const check = (): void => {
       if (legs.writeCounters === undefined) return query();
       this.earlierWrites(legs).then(

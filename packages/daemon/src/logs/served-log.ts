@@ -12,7 +12,7 @@ import type { SavedLegs } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
-import { takeLegFailure } from '../devices/mirror-events.js';
+import { isSyncEventDue, takeLegFailure } from '../devices/mirror-events.js';
 import type { ImageStore, Legs } from '../devices/opened-store.js';
 import { LocalWrites } from '../hot-extents/local-writes.js';
 import { DelayedEventCheck } from '../leg-health/delayed-event-check.js';
@@ -592,6 +592,10 @@ export class ServedLog implements Served, IoTable {
     const legs = disk?.legs ?? null;
     if (this.#closed || this.#io.isPaused) return;
     this.#step((effects) => (legs === null ? disk?.writeMarks(effects) : disk?.recordLegs(legs, effects)));
+  }
+
+  get isEventAmbiguous(): boolean {
+    return this.#mirrorLegs.syncCount.isGuessed && isSyncEventDue((this.#disk as DiskLog).daemonValues);
   }
 
   /** An error if the kernel has seen a leg fail since the last check, or null. */

@@ -198,6 +198,14 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     replace: 'return false &&',
   },
   {
+    name: 'a restarted daemon takes the event of a failed fsync for that of the sync',
+    seed: 4_200_000_354,
+    on: 'failed fsyncs',
+    file: 'packages/daemon/src/logs/device-io.ts',
+    find: "? 'always' : true",
+    replace: '? true : true',
+  },
+  {
     name: 'all faults: a table that is held fails the RESUME of a reconnect',
     seed: 11_545_832,
     on: 'all faults and labels',
