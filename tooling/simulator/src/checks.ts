@@ -226,6 +226,10 @@ export class Checks {
     // know it. That may be one whose daemon has died or hands over: the next daemon will find what it knew.
     const isComing = (one: Device) =>
       !one.off && !one.machine.knowledgeLost && !this.#membersOf(one).some((member) => inGroup.has(member));
+    // That daemon may have gone on alone while the others were handing over.
+    const isUnseen = (one: Device) =>
+      isComing(one) && one.kernel.live !== null && this.#membersOf(one).length === 0;
+    if (!authorities.some((one) => inGroup.has(one)) && this.#machines.some(isUnseen)) return null;
     const takePart = authorities.filter((one) => one.operational && inGroup.has(one)).length;
     const needed = takePart > 1 && !this.#machines.some(isComing) ? 2 : 1;
     // A node that is cut off brings its own marks along when it is back (rule: marks belong to nodes).

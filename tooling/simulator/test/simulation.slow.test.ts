@@ -547,6 +547,12 @@ const STORY_SEEDS = [
   4_002_000_130,
   // The next daemon cannot read the log of a rebuild whose writes are held. Reads stay out of the mirror.
   4_107_401_093,
+  // A leg fails an fsync before the kernel's first full count, and the daemon restarts. That event is no sync event.
+  4_200_000_354,
+  // A daemon that has gone on alone restarts during the hand-over of the other.
+  4_200_000_135,
+  // All nodes die one by one, and a leg is pulled before the next start. Only what an fsync has covered is left.
+  4_108_490_023,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -3,7 +3,7 @@ import { type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log
 import type { SavedLegs } from '@dmlog/log/internal';
 import type { Coverage } from '../coverage.js';
 import { DaemonProcess } from '../daemon-process.js';
-import { excuse } from '../excuses.js';
+import { excuse, playsLaterSeries } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import type { Ground } from '../ground.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
@@ -449,6 +449,10 @@ export class Host implements System, MirrorIo {
     for (const bio of this.bios) this.#site.ledger.end(bio, false);
     this.killDaemon(true);
     this.loseState();
+    // No program is left that could still fsync what the disks have in their caches.
+    const { hosts, ledger } = this.#site;
+    const isLast = hosts.length > 1 && hosts.every((one) => one.mapper.isOpen === (one === this));
+    if (isLast && playsLaterSeries()) ledger.powerCut();
   }
 
   /** The live table was there when the runtime state was lost. */

@@ -26,6 +26,7 @@ export interface Site {
     readonly bios: ReadonlySet<Bio>;
     readonly nodeId: number;
     readonly isCutOff: boolean;
+    readonly mapper: { readonly isOpen: boolean };
   }[];
   readonly nowMs: number;
   /** Null where nobody listens. */
