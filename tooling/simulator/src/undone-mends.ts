@@ -86,7 +86,8 @@ export const SHOWN_DURING_SWAP = change(
 );
 
 export const READS_THROUGH_REBUILD = [
-  change('daemon/src/read-path/local-reads.ts', 'this.#copier?.rebuildsFromSeveral === true', 'false'),
+  change('daemon/src/read-path/local-reads.ts', '&& this.#copier?.rebuildsFromSeveral === true', '&& false'),
+  change('daemon/src/read-path/local-reads.ts', '|| this.#copier?.rebuildsFromSeveral === true', ''),
   change('daemon/src/resync/on-demand-rebuild.ts', 'this.#init.isBypassed?.() === true', 'false'),
   change('daemon/src/resync/on-demand-rebuild.ts', 'if (readsLetters && (await', 'if (false && (await'),
 ] as const;

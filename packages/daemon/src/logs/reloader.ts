@@ -5,7 +5,6 @@ import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { withDaemonLock } from '../devices/table-lock.js';
 import { isBeingReplaced } from '../failover/tables.js';
-import { clearTableWithoutLog } from '../local-failover/abandoned-table.js';
 
 /**
  * A reload waits this long, because several logs may need one after the same event, or several nodes may die
@@ -18,6 +17,8 @@ export const RELOAD_RETRY_MS = 30_000;
 const IS_BUSY =
   'is suspended, or a different table waits in it (dmsetup info), so another command is at work on it, or broke off (dmsetup resume, dmsetup clear)';
 const AGAIN = `regions in doubt stay dirty until it is, and it is tried again in ${RELOAD_RETRY_MS / 1000} s`;
+
+type ClearTable = (run: Dmsetup, uuid: string) => Promise<boolean>;
 
 /** A log whose table may have to be reloaded. */
 export interface Reloadable {
@@ -44,6 +45,7 @@ export class Reloader {
   readonly #run: Dmsetup;
   readonly #lock: TableLock;
   readonly #logger: Logger;
+  readonly #clearOwnTable: ClearTable;
   readonly #notBefore = new WeakMap<Reloadable, number>();
   readonly #wanted = new Set<Reloadable>();
   #timer: NodeJS.Timeout | null = null;
@@ -51,7 +53,14 @@ export class Reloader {
   #current: Reloadable | null = null;
   #closed = false;
 
-  constructor(run: Dmsetup, logger: Logger, lock: TableLock = NO_TABLE_LOCK) {
+  /** @param clearOwnTable clears an inactive table that an earlier daemon has left. Returns whether there was one. */
+  constructor(
+    run: Dmsetup,
+    logger: Logger,
+    lock: TableLock = NO_TABLE_LOCK,
+    clearOwnTable: ClearTable = async () => false,
+  ) {
+    this.#clearOwnTable = clearOwnTable;
     this.#lock = lock;
     this.#run = run;
     this.#logger = logger;
@@ -118,7 +127,7 @@ export class Reloader {
         if (isLate && (await isBeingReplaced(run, host))) return null;
         const found = await reload();
         const isBlocked = found.some(({ outcome }) => outcome === 'at-work');
-        return isBlocked && (await clearTableWithoutLog(run, uuid)) ? reload() : found;
+        return isBlocked && (await this.#clearOwnTable(run, uuid)) ? reload() : found;
       });
       if (mirrors === null) return;
       if (mirrors.length === 0) throw new Error(`no mirror has a log of this uuid`);

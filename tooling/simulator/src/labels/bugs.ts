@@ -408,7 +408,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     given: [UNREAD_LETTERS, WITHOUT_VERDICT],
     on: 'labels',
     file: 'packages/daemon/src/resync/local-resync.ts',
-    find: 'this.copier.sourceCount > 1',
+    find: 'isDaemonCopying(plan) && plan.legs.length > 1',
     replace: 'false',
   },
   { ...SETTLED_LATER, name: 'an interrupted epoch is settled later', seed: 7_981_339, on: 'labels' },

@@ -110,6 +110,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...READS_THROUGH_REBUILD[0],
     name: 'uncopied write: local reads enter the mirror after a failure',
     seed: 207_510_253,
+    given: READS_THROUGH_REBUILD[1],
     on: 'labels',
   },
   {

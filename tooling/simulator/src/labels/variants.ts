@@ -10,7 +10,7 @@ export const CHECK_BEFORE_DROPS = change(
 
 export const WITHOUT_RETRY = change(
   'daemon/src/logs/write-retry.ts',
-  'if (!(this.#hasFailed ?? this.#init.isWriting())) return;',
+  'if (!this.#mayHaveFailed) return;',
   'return;',
 );
 
