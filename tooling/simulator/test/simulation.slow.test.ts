@@ -553,6 +553,8 @@ const STORY_SEEDS = [
   4_200_000_135,
   // All nodes die one by one, and a leg is pulled before the next start. Only what an fsync has covered is left.
   4_108_490_023,
+  // The log device fails under the first founder. A later writer records the legs, which differ before their first copy.
+  4_206_000_199, 4_004_544_030,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

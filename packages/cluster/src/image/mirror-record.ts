@@ -120,7 +120,9 @@ export class MirrorRecord {
    * died before it named the legs. Then this member names those of its own table, unless that lacks one.
    */
   adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap, own?: ImageSubject | null): ImageBuffer {
-    const namesOwn = own?.doubt === null && own.hasStandIn !== true && readImageRecord(image) === null;
+    // Legs may differ before their first copy. Only a doubt about the first leg counts.
+    const isFit = own != null && own.doubt?.copies !== false && own.hasStandIn !== true;
+    const namesOwn = isFit && readImageRecord(image) === null;
     const subject = this.#subject ?? (namesOwn ? unjudged(own, clean) : null);
     const isNew = subject === null ? this.#lengthen(image) : this.#describe(image, subject);
     // A renewal stands in for a record that could not be read. The next read may succeed.

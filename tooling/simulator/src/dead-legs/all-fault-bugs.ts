@@ -206,6 +206,14 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     replace: '? true : true',
   },
   {
+    name: 'a writer records no legs that differ before their first copy',
+    seed: 4_206_000_199,
+    on: 'hot extents and shared dead legs',
+    file: 'packages/cluster/src/image/mirror-record.ts',
+    find: 'own.doubt?.copies !== false',
+    replace: 'own.doubt === null',
+  },
+  {
     name: 'all faults: a table that is held fails the RESUME of a reconnect',
     seed: 11_545_832,
     on: 'all faults and labels',
