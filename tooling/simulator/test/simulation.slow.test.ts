@@ -554,7 +554,10 @@ const STORY_SEEDS = [
   // All nodes die one by one, and a leg is pulled before the next start. Only what an fsync has covered is left.
   4_108_490_023,
   // The log device fails under the first founder. A later writer records the legs, which differ before their first copy.
-  4_206_000_199, 4_004_544_030,
+  4_206_000_199,
+  4_004_544_030,
+  // The state is lost in the RESUME of `leg replace`, and the new leg's label cannot be read. No read goes there.
+  4_311_520_100,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

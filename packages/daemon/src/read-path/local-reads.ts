@@ -1,4 +1,5 @@
 import { openLegs, type Range } from '@dmlog/block-device/internal';
+import { staleInTable } from '@dmlog/legs/internal';
 import { type DirtyLog, DiskLog, type RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { ServedLegs } from '../local-failover/served-legs.js';
@@ -57,6 +58,9 @@ export class LocalReads implements DirectReads {
       if (facts.hasWrongFirst && labelled !== undefined)
         return recorded === null ? { kind: 'halted' } : survivorsOf(recorded, this.#mirror.failures.unsound);
       if (recorded !== null && isRebuiltFromFirst(recorded)) return verdictOf(recorded, null);
+      // A new leg whose label cannot be read is taken for the leg that it replaces, and so may seem in sync.
+      if (recorded !== null && labelled !== undefined && staleInTable(recorded).length > 0)
+        return survivorsOf(recorded, this.#mirror.failures.unsound);
     }
     if (recorded !== null && !facts.hasWrongFirst && this.#copier?.rebuildsFromSeveral === true)
       return survivorsOf(recorded, this.#mirror.failures.unsound);

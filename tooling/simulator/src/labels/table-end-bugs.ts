@@ -114,4 +114,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 4_107_401_093,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/read-path/local-reads.ts', 'staleInTable(recorded).length > 0', 'false'),
+    name: 'lost state: a table with a stale leg that seems in sync takes reads',
+    seed: 4_311_520_100,
+    on: 'all faults and labels',
+  },
 ];
