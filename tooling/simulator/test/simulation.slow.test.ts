@@ -558,6 +558,8 @@ const STORY_SEEDS = [
   4_004_544_030,
   // The state is lost in the RESUME of `leg replace`, and the new leg's label cannot be read. No read goes there.
   4_311_520_100,
+  // All legs of a held table fail reads, and its suspend lets a write pass. No "no" follows the "yes" for that write.
+  4_407_700_239,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

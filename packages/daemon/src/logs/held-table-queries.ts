@@ -106,9 +106,9 @@ export class HeldTableQueries {
     if (!facts.hasGate && !holdsWrites) return (await this.#copyFromAnySource(region, this.#copies)) && true;
     if (this.#readsCurrentLeg(others)) return true;
     if (facts.hasGate && (await this.#readsDeadLeg(region, others))) return true;
-    if (facts.hasGate || !disk.hasLostState) return false;
-    // The kernel asks twice for a write. After the lost daemon's "yes", a "no" sends that write to all legs without a
-    // mark. So "no" is the last resort.
+    if (facts.hasGate) return false;
+    // The kernel asks twice for a write. After a "yes", perhaps by an earlier daemon, a "no" sends that write to all
+    // legs without a mark. So "no" is the last resort.
     if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
     const current = await this.#copyFromAnySource(region, this.#copies);
     return current && this.#readsCurrentLeg(current.slice(1));

@@ -120,4 +120,14 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 4_311_520_100,
     on: 'all faults and labels',
   },
+  {
+    ...change(
+      'daemon/src/logs/held-table-queries.ts',
+      'if (facts.hasGate) return',
+      'if (facts.hasGate || !disk.hasLostState) return',
+    ),
+    name: 'end: the suspend of a held table lets a write pass without its mark',
+    seed: 4_407_700_239,
+    on: 'labels',
+  },
 ];
