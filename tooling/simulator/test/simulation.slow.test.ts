@@ -560,6 +560,8 @@ const STORY_SEEDS = [
   4_311_520_100,
   // All legs of a held table fail reads, and its suspend lets a write pass. No "no" follows the "yes" for that write.
   4_407_700_239,
+  // A last leg fails an fsync, and works again between a retry of the log and a first write.
+  4_507_600_303,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

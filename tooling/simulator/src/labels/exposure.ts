@@ -21,11 +21,10 @@ export class Exposure {
 
   check(): void {
     const { hosts, ledger, nowMs } = this.#site;
-    for (const { kernel } of hosts) {
-      const { live } = kernel;
-      if (live?.keepsLog === true && live.logFailure && live.hash.flushFailure && !this.isUncovered)
-        this.#excusedUntilMs = nowMs + COVERED_MS_MAX;
-    }
+    ledger.mayWriteUnmarked = hosts.some(
+      ({ kernel: { live } }) => live?.keepsLog === true && live.logFailure && live.hash.flushFailure,
+    );
+    if (ledger.mayWriteUnmarked && !this.isUncovered) this.#excusedUntilMs = nowMs + COVERED_MS_MAX;
     ledger.isAllWritten ||= this.#doubtsLoneLeg && excuse('all-written');
     try {
       ledger.checkDisks();

@@ -2,6 +2,7 @@ import { type Label, planLabelledStart } from '@dmlog/legs/internal';
 import type { Disk } from '../dead-legs/disk.js';
 import { Ledger } from '../dead-legs/ledger.js';
 import { LARGE_HOT_BYTES } from '../dead-legs/parameters.js';
+import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
 import { BLOCKS, EMPTY } from '../legs.js';
@@ -22,6 +23,8 @@ interface Subject {
 export class LabelLedger extends Ledger {
   /** There was a reason to take every region for written. */
   isAllWritten = false;
+  /** A lone leg has failed an fsync and a write of its log. See `Exposure`. */
+  mayWriteUnmarked = false;
   /** Regions have become written without being made equal. Blocks that no write has reached may differ. */
   hasLeftovers = false;
   /** A daemon has lost its state. Until the next table the kernel writes dirty regions to one leg. */
@@ -182,7 +185,7 @@ export class LabelLedger extends Ledger {
     const disk = this.#subject.disks.find((one) => one === to);
     if (disk === undefined || disk.isWritten(region) || !callsComplete(disk, disk)) return;
     // The kernel writes without marks then, also if the last leg works again just after a failed write of the log.
-    if (this.isAllWritten) return;
+    if (this.isAllWritten || (this.mayWriteUnmarked && excuse('last-leg-fsync'))) return;
     throw new SimulationFailure('I1', `${disk.name} takes a first write that its log lacks`, {
       node,
       region,
