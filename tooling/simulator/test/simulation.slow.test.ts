@@ -562,6 +562,8 @@ const STORY_SEEDS = [
   4_407_700_239,
   // A last leg fails an fsync, and works again between a retry of the log and a first write.
   4_507_600_303,
+  // The only complete leg is dead, and a leg that it left behind has the newest label. Only a forced start follows.
+  4_507_700_119,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

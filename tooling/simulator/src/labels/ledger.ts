@@ -144,7 +144,7 @@ export class LabelLedger extends Ledger {
         throw new SimulationFailure('I6', `${disk.name} would start the mirror with a former length`);
     for (const disk of members) {
       const isComplete = members.every((one) => callsComplete(one, disk));
-      if (isComplete && lacksData(disk))
+      if (isComplete && lacksData(disk) && !this.#wasLeftBehind(disk))
         throw new SimulationFailure('I6', `${disk.name} lacks a write, and all copies call it complete`);
       const complete = members.filter((one) => callsComplete(disk, one));
       for (let region = 0; region < this.#subject.parameters.regionCount && !this.isAllWritten; region++)
