@@ -564,6 +564,8 @@ const STORY_SEEDS = [
   4_507_600_303,
   // The only complete leg is dead, and a leg that it left behind has the newest label. Only a forced start follows.
   4_507_700_119,
+  // A cache is lost during a hand-over, with a write that is not acknowledged yet.
+  4_611_000_384,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -1,3 +1,4 @@
+import { type Bio, FLUSH } from '../kernel/bio.js';
 import type { Mirror } from '../kernel/mirror.js';
 import type { Disk } from './disk.js';
 import type { MediaSite } from './faults.js';
@@ -14,6 +15,8 @@ export class LostCaches {
   #tables: readonly (Mirror | null)[] = [];
   #wasBeforeStart = false;
   #daemons: readonly unknown[] = [];
+  /** The writes that were under way at the loss. The cache may have had them. */
+  #writes: readonly Bio[] = [];
 
   /** `isDispensable`: the mirror has another leg to go on with. */
   constructor(site: MediaSite, isDispensable: (disk: Disk) => boolean) {
@@ -36,7 +39,10 @@ export class LostCaches {
     const disk = ledger.lostCache;
     if (disk === null) return;
     // A daemon that hands over can take the error with it. The next one compares the legs, and may find no loss.
-    const isHarmless = hosts.some(({ daemon }) => !this.#daemons.includes(daemon)) && ledger.hasAllData(disk);
+    const isHarmless =
+      hosts.some(({ daemon }) => !this.#daemons.includes(daemon)) &&
+      ledger.hasAllData(disk) &&
+      !hosts.some(({ bios }) => this.#writes.some((write) => bios.has(write)));
     if (
       !isHarmless &&
       !this.#isRecopied(disk) &&
@@ -87,6 +93,9 @@ export class LostCaches {
     this.#wasBeforeStart =
       ledger.isLogOutdated && this.#tables.every((table) => table?.isAtRest && !table.inSync);
     this.#daemons = hosts.map(({ daemon }) => daemon);
+    this.#writes = hosts.flatMap(({ bios }) =>
+      [...bios].filter(({ isWrite, region }) => isWrite && region !== FLUSH),
+    );
     ledger.faultCount++;
     ledger.failedSinceWhole.add(disk);
     ledger.lostCache = disk;
