@@ -135,7 +135,13 @@ export {
   LogCopies,
   type ReadLog,
 } from './labels/log-copies.js';
-export { type LabelledStart, planLabelledStart, recordForStart, type StartFacts } from './labels/start.js';
+export {
+  type LabelledStart,
+  planLabelledStart,
+  recordForStart,
+  repluggedLegs,
+  type StartFacts,
+} from './labels/start.js';
 export {
   blankLabel,
   CopyDisk,

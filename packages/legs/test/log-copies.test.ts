@@ -1,4 +1,4 @@
-import { isCleanIn, writeImageRecord } from '@dmlog/log';
+import { isCleanIn, type RecordedLeg, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
 import type { CopiesAccess } from '../src/labels/copies-access.js';
@@ -8,7 +8,7 @@ import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
 import { IMAGE_AT, legBytesOf, writtenAtOf } from '../src/labels/layout.js';
 import { LogCopies } from '../src/labels/log-copies.js';
-import { recordForStart } from '../src/labels/start.js';
+import { recordForStart, repluggedLegs } from '../src/labels/start.js';
 import { LEGS, twoLegLabel } from './two-leg-label.js';
 
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };
@@ -189,6 +189,22 @@ it('the log is ahead of a leg from the first region that its copy misses until i
   works = true;
   copies.retryFailed();
   expect(await isAheadAfter(0xfe)).toBe(false);
+});
+
+it.each([
+  ['another number', { deviceNumber: '8:32' }, 'boot', 0xfe, ['a']],
+  ['another sequence number', { sequence: 9 }, 'boot', 0xfe, ['a']],
+  ['the same numbers', {}, 'boot', 0xfe, []],
+  ['another number in another boot', { deviceNumber: '8:32' }, 'next', 0xfe, []],
+  ['another number and a clean log', { deviceNumber: '8:32' }, 'boot', 0xff, []],
+])('a disk with %s was replugged, or not', async (_, change, boot, bits, replugged) => {
+  const legs = await Promise.all(LEGS.map((leg) => newLeg(leg)));
+  const copies = await newCopies(undefined, { openLegs: async () => legs });
+  await writeBits(copies, bits);
+  const log = await copies.read();
+  const leg = { ...(log.record.devices[0] as RecordedLeg), identity: 'a', deviceNumber: '8:16', sequence: 1 };
+  const record = { ...log.record, regionCount: 8, boot: 'boot', devices: [leg] };
+  expect(repluggedLegs({ ...log, record }, [{ ...leg, ...change }], boot)).toEqual(replugged);
 });
 
 it('a start records a leg that has left as stale, before that leg is a member again', async () => {

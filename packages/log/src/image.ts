@@ -203,3 +203,13 @@ export function stageBlock(image: Uint8Array, bits: Uint8Array, blockBytes: numb
   const to = Math.min((block + 1) * blockBytes, BITMAP_OFFSET + bits.byteLength);
   image.set(bits.subarray(from - BITMAP_OFFSET, to - BITMAP_OFFSET), from);
 }
+
+export function hasDirtyRegion(
+  image: Uint8Array,
+  { regionCount }: { readonly regionCount: number },
+): boolean {
+  const wholeBytes = regionCount >>> 3;
+  for (let region = 8 * wholeBytes; region < regionCount; region++)
+    if (!isCleanIn(image, region)) return true;
+  return image.subarray(BITMAP_OFFSET, BITMAP_OFFSET + wholeBytes).some((byte) => byte !== 0xff);
+}

@@ -6,6 +6,7 @@ export {
   adoptBits,
   BITMAP_OFFSET,
   HEADER_BYTES,
+  hasDirtyRegion,
   IMAGE_MAGIC,
   IMAGE_VERSION,
   isCopyImage,

@@ -566,6 +566,8 @@ const STORY_SEEDS = [
   4_507_700_119,
   // A cache is lost during a hand-over, with a write that is not acknowledged yet.
   4_611_000_384,
+  // Legs are pulled during `down`, and the daemon loses its state. The leg that has stayed is the source.
+  4_711_504_076,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -1,7 +1,7 @@
 /** Whether a labelled mirror may begin with the legs that are there (rule: a lone leg needs a witness). Pure. */
 
-import type { ImageRecord, RecordedLeg } from '@dmlog/log';
-import { isComplete, sourceFirst } from '@dmlog/log/internal';
+import type { FoundLeg, ImageRecord, RecordedLeg } from '@dmlog/log';
+import { hasDirtyRegion, isComplete, sourceFirst } from '@dmlog/log/internal';
 import { withStaleSecond } from '../read-order.js';
 import { absentOf, doubtOf } from './epochs.js';
 import type { Label } from './label.js';
@@ -33,15 +33,35 @@ export type LabelledStart =
   | { readonly kind: 'unproven' | 'stale'; readonly absent: readonly string[] };
 
 /**
+ * The legs of a local mirror that were pulled and plugged since its last table began, in this boot. If regions are
+ * dirty, that table has ended without a flush, and such a leg may have lost its cache.
+ */
+export function repluggedLegs(
+  { label, record, image }: Pick<StartFacts, 'label' | 'record'> & { readonly image: Uint8Array },
+  found: readonly FoundLeg[],
+  boot: string,
+): string[] {
+  if (label.isClustered || record.boot !== boot || !hasDirtyRegion(image, record)) return [];
+  return record.devices.flatMap(({ identity, deviceNumber, sequence }) => {
+    const disk = found.find((one) => one.identity === identity);
+    const isSame = disk?.deviceNumber === deviceNumber && (sequence === null || disk.sequence === sequence);
+    return disk === undefined || deviceNumber === null || isSame ? [] : (identity ?? []);
+  });
+}
+
+/**
  * The record that a start goes by (rule: a leg that has left is no source). Null: the stored one.
  *
  * @param now seconds since 1970.
+ * @param replugged from {@link repluggedLegs}.
  */
 export function recordForStart(
   { label, record, present }: Pick<StartFacts, 'label' | 'record' | 'present'>,
   now: number,
+  replugged: readonly string[] = [],
 ): ImageRecord | null {
   const hasLeft = ({ identity }: RecordedLeg): boolean =>
+    replugged.includes(identity ?? '') ||
     label.legs.some(({ id, state }) => id === identity && state !== 'member');
   const complete = record.devices.filter(isComplete);
   const left = complete.filter(hasLeft);

@@ -10,7 +10,9 @@ import {
   type EpochChange,
   type LabelledStart,
   planLabelledStart,
+  type ReadLog,
   recordForStart,
+  repluggedLegs,
   type StartFacts,
   whyNotBehind,
 } from '@dmlog/legs/internal';
@@ -222,10 +224,16 @@ async function survey(
   return disks.withCopies({ legs, isWritable: false }, async (copies) => {
     const log = await copies.read();
     const { label } = log;
-    const record = recordForStart(log, Math.floor(Date.now() / 1000)) ?? log.record;
+    const record = checkedRecord(log, legs, Math.floor(Date.now() / 1000)) ?? log.record;
     const present = legs.map((disk) => disk.label.leg);
     return { ...found, facts: { label, record, present, witness: await copies.witnessOf(label), isServed } };
   });
+}
+
+/** See `recordForStart`. */
+function checkedRecord(log: ReadLog, legs: readonly FoundDisk[], now: number): ImageRecord | null {
+  const found = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
+  return recordForStart(log, now, repluggedLegs(log, found, currentBoot()));
 }
 
 async function chosen(name: string, disks: MirrorDisks, path: string): Promise<FoundDisk> {
@@ -264,7 +272,7 @@ function beginEpoch(
     const log = await copies.read();
     const { label, image } = log;
     const now = Math.floor(Date.now() / 1000);
-    const checked = recordForStart(log, now);
+    const checked = checkedRecord(log, known, now);
     // First, or a leg whose drop was interrupted would have to leave, which needs the witness.
     const corrected = (label.isClustered ? null : withReturning(checked ?? log.record, legs)) ?? checked;
     await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), record: corrected, ...change });

@@ -130,4 +130,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 4_407_700_239,
     on: 'labels',
   },
+  {
+    ...change('legs/src/labels/start.ts', "replugged.includes(identity ?? '') ||", ''),
+    name: 'end: a leg that was pulled with writes in its cache is the source of the next start',
+    seed: 4_711_504_076,
+    on: 'all faults and labels',
+  },
 ];

@@ -1,15 +1,8 @@
 import { POLL_MS, waitUntil } from '@dmlog/base';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
 import { keyOf, sharedOf, UNREADABLE_LOG } from '@dmlog/legs/internal';
-import {
-  isCleanIn,
-  judgeHeader,
-  type LogParameters,
-  readHeader,
-  readImageRecord,
-  writeImageRecord,
-} from '@dmlog/log';
-import { BITMAP_OFFSET, distrustReason, type ImageSubject, recordFault } from '@dmlog/log/internal';
+import { judgeHeader, type LogParameters, readHeader, readImageRecord, writeImageRecord } from '@dmlog/log';
+import { distrustReason, hasDirtyRegion, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { stopStart } from '../../failover/block-stale-start.js';
 import type { ImageRead } from '../../logs/device-io.js';
@@ -143,13 +136,6 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
 async function waitForOthers(replica: Founder['replica']): Promise<void> {
   const mayFound = (): boolean => replica.member?.phase !== 'founding' || replica.member.hasAllNodes;
   await waitUntil(mayFound, RECONNECT_MS, POLL_MS.peer);
-}
-
-function hasDirtyRegion(image: Uint8Array, { regionCount }: Pick<LogParameters, 'regionCount'>): boolean {
-  const wholeBytes = regionCount >>> 3;
-  for (let region = 8 * wholeBytes; region < regionCount; region++)
-    if (!isCleanIn(image, region)) return true;
-  return image.subarray(BITMAP_OFFSET, BITMAP_OFFSET + wholeBytes).some((byte) => byte !== 0xff);
 }
 
 /**
