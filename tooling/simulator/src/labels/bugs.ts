@@ -154,7 +154,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     ...ANSWERS_WITHOUT_LOG,
-    seed: 7_570_050,
+    seed: 4_307_570_050,
     on: 'labels',
     given: [...STALE_LEGS_LAST, ...UNGATED_REBUILDS],
   },
@@ -569,7 +569,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read order: a stale leg is last in the table',
-    seed: 7_516_134,
+    seed: 9_107_516_134,
     on: 'labels',
     file: 'packages/legs/src/read-order.ts',
     find: 'const others = legs.slice(1);',

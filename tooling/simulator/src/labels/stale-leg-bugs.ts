@@ -27,7 +27,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'stale leg: a held table calls a region in sync without a source',
-    seed: 7_570_050,
+    seed: 4_307_570_050,
     given: UNGATED_REBUILDS,
     on: 'labels',
     file: 'packages/daemon/src/logs/held-table-queries.ts',
