@@ -171,6 +171,7 @@ export {
   planUnfinishedDrop,
   ResyncMode,
   type ResyncState,
+  sourceCountOf,
   suitsCopier,
   withoutCopier,
 } from './resync-state.js';

@@ -48,6 +48,8 @@ export const suitsCopier = ({ regionSizeSectors }: LogParameters): boolean =>
 export const isDaemonCopying = ({ mode }: ResyncState): boolean =>
   mode === ResyncMode.REBUILD || mode === ResyncMode.RESYNC;
 
+export const sourceCountOf = (state: ResyncState): number => (isDaemonCopying(state) ? state.legs.length : 0);
+
 /** The daemon copies a region before the kernel may use it. */
 export const copiesQueried = (state: ResyncState): boolean =>
   isDaemonCopying(state) || state.mode === ResyncMode.ON_DEMAND;

@@ -11,6 +11,7 @@ import {
   mayAnswerEarly,
   ResyncMode,
   type ResyncState,
+  sourceCountOf,
   withoutCopier,
 } from '@dmlog/legs/internal';
 import { type CoreLog, DiskLog, Effects } from '@dmlog/log';
@@ -166,7 +167,7 @@ export class Copier implements ServedCopier {
 
   /** The legs that the plan copies from. It outlives the daemon. */
   get sourceCount(): number {
-    return isDaemonCopying(this.#state) ? this.#state.legs.length : 0;
+    return sourceCountOf(this.#state);
   }
 
   /** See `completePlacesOf`. */

@@ -5,10 +5,10 @@ import {
   decodeResync,
   describes,
   FROM_FIRST_LEG,
-  isDaemonCopying,
   planResync,
   planUnfinishedDrop,
   ResyncMode,
+  sourceCountOf,
   suitsCopier,
 } from '@dmlog/legs/internal';
 import {
@@ -228,7 +228,7 @@ export class LocalResync {
   /** The previous daemon has begun this table. Its record has no survivors any more, and may list a new leg. */
   get #wasBegun(): boolean {
     const plan = decodeResync(this.#log.resyncState || this.#log.interruptedResyncState);
-    return isDaemonCopying(plan) && plan.legs.length > 1;
+    return sourceCountOf(plan) > 1;
   }
 
   /** The image's record, unless a leg that it calls complete may lack acknowledged data. */

@@ -409,7 +409,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     given: [UNREAD_LETTERS, WITHOUT_VERDICT],
     on: 'labels',
     file: 'packages/daemon/src/resync/local-resync.ts',
-    find: 'isDaemonCopying(plan) && plan.legs.length > 1',
+    find: 'sourceCountOf(plan) > 1',
     replace: 'false',
   },
   { ...SETTLED_LATER, name: 'an interrupted epoch is settled later', seed: 7_981_339, on: 'labels' },
