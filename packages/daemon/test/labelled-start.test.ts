@@ -22,7 +22,7 @@ async function resuming(before: RecordedLeg[]) {
   const mirror = { facts, labelled: {}, failover: null } as unknown as ServedLegs;
   const table = { log } as unknown as Parameters<typeof LabelledStart.of>[0];
   const start = LabelledStart.of(table, mirror, pino({ level: 'silent' })) as LabelledStart;
-  await start.prepare(true, null, true);
+  await start.prepare(true, null, true, false);
   return { start, facts, log };
 }
 

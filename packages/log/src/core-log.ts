@@ -218,8 +218,6 @@ export class CoreLog implements DirtyLog {
     if (typeof found === 'string') return found;
     if (found.kept === null) {
       this.#interruptedResyncState = found.flags >>> RESYNC_STATE_SHIFT;
-      // Each RESUME of a labelled log is planned anew, so nothing acts on the old plan.
-      if (isLabelled) this.#resyncState = this.#interruptedResyncState;
       return null;
     }
     this.#state = found.state;

@@ -96,7 +96,7 @@ export class ImageStart {
   async #judge(isRead: boolean, check: () => Promise<ImageSubject | null>): Promise<ImageSubject | null> {
     const { disk, mirror, labelled, resync, previous, isOnlyTable } = this.#table;
     if (disk.hasLostState && !mirror.isManaged) return checkReconnect(disk, await check());
-    labelled?.prepare(isRead, previous(), isOnlyTable());
+    labelled?.prepare(isRead, previous(), isOnlyTable(), resync?.wasBegun === true);
     const subject = await mirror.judge(isRead, async () => {
       const checked = await check();
       return resync === null ? checked : resync.resumeDrop(disk, checked);

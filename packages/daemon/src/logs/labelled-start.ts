@@ -47,15 +47,15 @@ export class LabelledStart {
     this.#logger = logger;
   }
 
-  /** Call it before a new table is judged. */
-  prepare(isRead: boolean, previous: LabelledStart | null, isOnlyTable: boolean): void {
+  /** Call it before a new table is judged. `wasBegun`: the previous daemon has planned it with several sources. */
+  prepare(isRead: boolean, previous: LabelledStart | null, isOnlyTable: boolean, wasBegun: boolean): void {
     const { facts } = this.#mirror;
     if (previous !== null) facts.former = previous.#asFormer();
     else facts.former = { ...facts.former, isOnRecord: isOnlyTable && !this.#disk.hasLostState };
     // If this table is held, the record that it leaves may not say so any more. Nor does the record with which the
     // previous daemon began this table, but its plan has the sources.
     const hasSurvivors = isRead && readImageRecord(this.#disk.image)?.hasSurvivors === true;
-    if (!this.#disk.hasLostState && (hasSurvivors || (this.#table.copier?.sourceCount ?? 0) > 1))
+    if (!this.#disk.hasLostState && (hasSurvivors || wasBegun))
       facts.former = { ...facts.former, isOnRecord: true };
   }
 

@@ -176,7 +176,7 @@ export class LocalResync {
     const state = planResync(
       record,
       { ...subject, unproven: [...(this.#init.mirror.labelled?.unnamed ?? [])] },
-      this.#wasBegun || (verdict.kind !== 'other' && disk.parameters.syncMode === 'default'),
+      this.wasBegun || (verdict.kind !== 'other' && disk.parameters.syncMode === 'default'),
     );
     this.copier.plan(state);
     if (this.#init.otherTables().some(({ copier }) => copier?.isFinishing)) this.copier.finishOnly();
@@ -226,7 +226,7 @@ export class LocalResync {
   }
 
   /** The previous daemon has begun this table. Its record has no survivors any more, and may list a new leg. */
-  get #wasBegun(): boolean {
+  get wasBegun(): boolean {
     const plan = decodeResync(this.#log.resyncState || this.#log.interruptedResyncState);
     return sourceCountOf(plan) > 1;
   }
@@ -240,7 +240,7 @@ export class LocalResync {
     const caughtUp = others.length === 1 ? (others[0]?.caughtUpLegs ?? []) : [];
     if (record !== null && caughtUp.length > 0) return withComplete(record, caughtUp);
     if (record?.hasSurvivors === true) return { ...record, tracksLegs: true };
-    if (this.#wasBegun || this.#init.mirror.facts.former.isOnRecord === true) return record;
+    if (this.wasBegun || this.#init.mirror.facts.former.isOnRecord === true) return record;
     // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
     // like a power cut: it takes from each leg only what no fsync has covered.
     return others.some(hasMetFailure) ? null : record;
