@@ -154,9 +154,9 @@ describe('the plan of a resync', () => {
 
   it('does so if the new leg cannot be read, and was taken for the old one', () => {
     const devices = [...'abc'].map((name) => ({ ...found(name), deviceNumber: name }));
-    const sourcesWith = (unread: string) =>
-      planResync(recordOf('abc'), { ...subjectOf('abc'), devices, unproven: [unread] }, false).legs;
-    expect([sourcesWith('c'), sourcesWith('a')]).toEqual([[0, 1], [0]]);
+    const sourcesWith = (unread: string, isTrusted = false) =>
+      planResync(recordOf('abc'), { ...subjectOf('abc'), devices, unproven: [unread] }, isTrusted).legs;
+    expect([sourcesWith('c'), sourcesWith('c', true), sourcesWith('a')]).toEqual([[0, 1], [0, 1], [0]]);
   });
 
   it('does so for disks without an identity too', () => {

@@ -1,6 +1,12 @@
 /** Decides who copies a table's regions, from which legs, and how the kernel is answered meanwhile. Pure. */
 import type { FoundLeg, ImageRecord, LogParameters, RecordedLeg } from '@dmlog/log';
-import { type ImageSubject, isComplete, type LegIdentity, RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import {
+  type ImageSubject,
+  isComplete,
+  isUnproven,
+  type LegIdentity,
+  RECORD_LEGS_MAX,
+} from '@dmlog/log/internal';
 import { describes } from './failover/record.js';
 
 /** Append only: the next daemon reads these numbers. */
@@ -100,8 +106,10 @@ export function planResync(
   isTrusted: boolean,
 ): ResyncState {
   if (record?.tracksLegs !== true) return FROM_FIRST_LEG;
-  const { devices = [], unproven = [] } = subject;
-  const sources = devices.flatMap((leg, at) => (isRecordedComplete(leg, record, subject) ? at : []));
+  const { devices = [] } = subject;
+  const sources = devices.flatMap((leg, at) =>
+    isRecordedComplete(leg, record, subject) && !isUnproven(subject, at) ? at : [],
+  );
   if (sources[0] !== 0) return FROM_FIRST_LEG;
   if (isTrusted)
     return {
@@ -113,11 +121,8 @@ export function planResync(
   const hasNewLeg = devices.some((leg) =>
     leg.identity === null ? entryOf(leg, record, subject) === undefined : !record.legs.includes(leg.identity),
   );
-  if (isGrown || hasNewLeg) return { mode: ResyncMode.REBUILD, legs: sources };
-  // A new leg whose label cannot be read is taken for the leg that it replaces.
-  const isUnproven = (at: number): boolean => at > 0 && unproven.includes(devices[at]?.deviceNumber ?? '');
-  if (!devices.some((_, at) => isUnproven(at))) return FROM_FIRST_LEG;
-  return { mode: ResyncMode.REBUILD, legs: sources.filter((at) => !isUnproven(at)) };
+  const mayHaveNewLeg = isGrown || hasNewLeg || devices.some((_, at) => isUnproven(subject, at));
+  return mayHaveNewLeg ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
 }
 
 /**

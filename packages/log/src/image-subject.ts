@@ -62,8 +62,9 @@ export interface ImageSubject {
   /** Places in the table of legs that have all data and will get all writes. They are recorded as complete. */
   readonly sources?: readonly number[];
   /**
-   * Numbers of devices whose identity is a guess. The disk that has it may be outside the table, and get no
-   * write. So such a leg is recorded as stale, unless it is the first.
+   * Numbers of devices whose identity is a guess. Such a device may be a new disk, and the disk that has the
+   * identity may be outside the table. So it is recorded as stale, unless it is the first. It also lacks all
+   * regions, unless the recorded table had this very device.
    */
   readonly unproven?: readonly string[];
   /**
@@ -89,6 +90,12 @@ export interface ImageSubject {
    */
   readonly doubt: ImageDoubt | null;
 }
+
+/** Whether the leg at this place of the table is {@link ImageSubject.unproven}. */
+export const isUnproven = (
+  { devices = [], unproven = [] }: Pick<ImageSubject, 'devices' | 'unproven'>,
+  at: number,
+): boolean => at > 0 && unproven.includes(devices[at]?.deviceNumber ?? '');
 
 /** Whether an image's record fits the mirror that resumes with it. */
 export type RecordVerdict =
@@ -179,12 +186,20 @@ export function keepTrustedRegions(
   clean: RegionBitmap,
 ): string | null {
   const reason = distrustReason(image, parameters, subject);
-  if (reason !== null) clean.fill(false);
   const record = readImageRecord(image);
+  if (reason !== null || (subject !== null && mayHaveNewDisk(record, subject))) clean.fill(false);
   const isLast = record !== null && readHeader(image).regionCount === record.regionCount;
   const grown = isLast ? grownRegion(record, parameters) : -1;
   if (grown >= 0) clean.clear(grown);
   return reason;
+}
+
+function mayHaveNewDisk(record: RecordedLegs | null, subject: ImageSubject): boolean {
+  const had = record !== null && record.boot === subject.boot ? record.devices.slice(0, record.inTable) : [];
+  return (subject.devices ?? []).some(
+    ({ deviceNumber }, at) =>
+      isUnproven(subject, at) && !had.some((leg) => leg.deviceNumber === deviceNumber),
+  );
 }
 
 /** How far an image was trusted. */
@@ -264,7 +279,7 @@ export function legsOfTable(
   const awaited = inTable.length + findable.length < 2 ? missing : findable;
   const all = { devices: [...inTable, ...awaited], inTable: inTable.length, boot };
   const judged = (isWhole ? wholeLegs(all) : all).devices.map((leg, i) =>
-    i > 0 && unproven.includes(leg.deviceNumber ?? '') ? { ...leg, staleSince: leg.staleSince ?? now } : leg,
+    isUnproven({ devices: found, unproven }, i) ? { ...leg, staleSince: leg.staleSince ?? now } : leg,
   );
   return { ...all, devices: judged };
 }

@@ -32,6 +32,7 @@ export {
   type ImageSubject,
   type ImageTrust,
   isCopying,
+  isUnproven,
   judgeRecord,
   keepTrustedRegions,
   legsOfTable,

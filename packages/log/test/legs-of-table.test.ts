@@ -1,6 +1,8 @@
+import { RegionBitmap } from '@dmlog/bitmap';
 import { expect, it } from 'vitest';
-import type { RecordedLeg } from '../src/image-record.js';
-import { legsOfTable } from '../src/image-subject.js';
+import { type RecordedLeg, writeImageRecord } from '../src/image-record.js';
+import { keepTrustedRegions, legsOfTable } from '../src/image-subject.js';
+import type { LogParameters } from '../src/parameters.js';
 
 const leg = (name: string, staleSince: number | null = null): RecordedLeg => ({
   identity: name.repeat(32),
@@ -53,3 +55,23 @@ it.each([
     expect(after.devices.map(({ name }) => name).join('')).toBe(recorded);
   },
 );
+
+it.each([
+  ['8:1', 8],
+  ['8:2', 0],
+])('a guessed leg on %s, recorded on 8:1, leaves %i regions clean', (deviceNumber, count) => {
+  const geometry = { targetSectors: 64, regionSizeSectors: 8, regionCount: 8 };
+  const legsOn = (second: string) => [
+    { ...leg('a'), deviceNumber: '8:0' },
+    { ...leg('b'), deviceNumber: second },
+  ];
+  const [image, boot] = [new Uint8Array(4096), 'c'.repeat(16)];
+  writeImageRecord(image, { ...geometry, madeByNosync: true, devices: legsOn('8:1'), inTable: 2, boot });
+  const devices = legsOn(deviceNumber);
+  const legs = devices.map(({ identity }) => identity);
+  const clean = new RegionBitmap(8);
+  clean.fill(true);
+  const subject = { legs, devices, boot, doubt: null, unproven: [deviceNumber] };
+  keepTrustedRegions(image, geometry as LogParameters, subject, clean);
+  expect(clean.count).toBe(count);
+});

@@ -58,7 +58,6 @@ export class LocalReads implements DirectReads {
       if (facts.hasWrongFirst && labelled !== undefined)
         return recorded === null ? { kind: 'halted' } : survivorsOf(recorded, this.#mirror.failures.unsound);
       if (recorded !== null && isRebuiltFromFirst(recorded)) return verdictOf(recorded, null);
-      // A new leg whose label cannot be read is taken for the leg that it replaces, and so may seem in sync.
       if (recorded !== null && labelled !== undefined && staleInTable(recorded).length > 0)
         return survivorsOf(recorded, this.#mirror.failures.unsound);
     }
