@@ -78,6 +78,12 @@ export interface Suspicion {
 /** Tests the legs that `next` keeps. Resolves with the ids of those that fail, or with null to give up. */
 type HaltTest = (next: MirrorLegs) => Promise<string[] | null>;
 
+/** Calls `verify` between the load and the resume. False: another process is changing the device. */
+type Reload = (verify: () => Promise<void>) => Promise<boolean>;
+
+/** The table for which a reload was planned is not live any more. */
+class TableReplaced extends Error {}
+
 /**
  * Reports to the state machine of legs for one local mirror, as a group of one, and gives the mirror the table that it
  * chooses. A halt needs no suspend here: the kernel holds a failed write until the next table.
@@ -163,9 +169,11 @@ export class LegChanger {
     if (next === null || device === null || watch.isSuspect || watch.mirror !== mirror) return null;
     const legs = next.used.map((leg) => found.get(leg.id) ?? leg);
     const back = legs.slice(recorded.inTable);
-    const reload = async () =>
+    const reload: Reload = async (verify) =>
       !watch.isSuspect &&
-      reloadWithLegs(run, device, uuid, inTableOrder(mirror, legs), () => this.#returns.verify(back));
+      reloadWithLegs(run, device, uuid, inTableOrder(mirror, legs), () =>
+        this.#returns.verify(back).then(verify),
+      );
     if (!(await this.#withLock(mirror, reload))) return watch.isSuspect ? null : RETRY_MS;
     logAdded({ uuid, name: mirrorNameOf(device.name), logger }, back);
     return null;
@@ -266,7 +274,8 @@ export class LegChanger {
     this.isDropping = true;
     const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
     const legs = inTableOrder(mirror, next.used);
-    if (!(await this.#withLock(mirror, () => reloadWithLegs(run, device, uuid, legs)))) return BUSY_MS;
+    if (!(await this.#withLock(mirror, (verify) => reloadWithLegs(run, device, uuid, legs, verify))))
+      return BUSY_MS;
     this.#step(next, emptyReport());
     const gone = without(legsOfRecord(recorded).used, next.used);
     this.#returns.forget(gone);
@@ -286,10 +295,10 @@ export class LegChanger {
     const legs = await withUnreadLast(search, mirror, seen);
     if (legs === null) onNoFailure?.();
     if (legs === null && mirror.hasDroppedLog !== true) return null;
-    const reload = () =>
+    const reload: Reload = (verify) =>
       legs === null
-        ? reloadDevice(run, withLogInMemory(device, mirror.uuid))
-        : reloadWithLegs(run, device, mirror.uuid, legs);
+        ? reloadDevice(run, withLogInMemory(device, mirror.uuid), undefined, verify)
+        : reloadWithLegs(run, device, mirror.uuid, legs, verify);
     return (await this.#withLock(mirror, reload)) ? null : BUSY_MS;
   }
 
@@ -317,11 +326,19 @@ export class LegChanger {
   }
 
   /** Runs `reload` under the table lock. False: it was not done, or the mirror has another table by then. */
-  #withLock(mirror: WatchedMirror, reload: () => Promise<boolean>): Promise<boolean> {
+  #withLock(mirror: WatchedMirror, reload: Reload): Promise<boolean> {
     const { run, lock, logger } = this.#parts;
+    // A load waits for a resume that an earlier daemon has begun.
+    const verify = async (): Promise<void> => {
+      if (!mirror.isLive) throw new TableReplaced();
+    };
     return withDaemonLock(lock, logger, mirror.uuid, async (isLate) => {
       if (isLate && (await isBeingReplaced(run, mirror))) return false;
-      return mirror.isLive && reload();
+      if (!mirror.isLive) return false;
+      return reload(verify).catch((error: unknown) => {
+        if (error instanceof TableReplaced) return false;
+        throw error;
+      });
     });
   }
 }
