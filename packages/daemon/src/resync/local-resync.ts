@@ -170,9 +170,8 @@ export class LocalResync {
       return !isRefused && (await this.#isBeingRemoved()) ? null : subject;
     }
     const verdict = judgeRecord(disk.image, disk.parameters, subject.legs);
-    const record = isRead
-      ? (this.#trustedRecord(disk, subject) ?? (await this.#provenRecord(disk, subject)))
-      : null;
+    const trusted = isRead ? this.#trustedRecord(disk, subject) : null;
+    const record = isRead && trusted?.tracksLegs !== true ? await this.#provenRecord(disk, subject) : trusted;
     const state = planResync(
       record,
       { ...subject, unproven: [...(this.#init.mirror.labelled?.unnamed ?? [])] },
@@ -249,10 +248,13 @@ export class LocalResync {
   /** The image's record of a labelled mirror, if a comparison shows that its complete legs are still equal. */
   async #provenRecord(disk: DiskLog, subject: ImageSubject): Promise<ImageRecord | null> {
     const { mirror, otherTables } = this.#init;
-    const isReload = mirror.labelled !== undefined && otherTables().length > 0 && !disk.hasLostState;
-    const isTrusted = subject.doubt === null && subject.renewal === undefined;
-    const record = isReload && isTrusted ? readImageRecord(disk.image) : null;
-    if (record === null) return null;
+    const isOwnLog = otherTables().length > 0 || disk.parameters.syncMode === 'default';
+    const isTrusted = isOwnLog && subject.doubt === null && subject.renewal === undefined;
+    // A kernel that has reconnected may be writing.
+    const mayCompare = mirror.labelled !== undefined && !disk.hasLostState;
+    const stored = mayCompare && isTrusted ? readImageRecord(disk.image) : null;
+    if (stored === null) return null;
+    const record = { ...stored, tracksLegs: true };
     const sources = planResync(record, subject, true).legs.flatMap((at) => subject.devices?.[at] ?? []);
     const places = sources.flatMap(({ deviceNumber, ...leg }) =>
       deviceNumber === null ? [] : { ...leg, deviceNumber },
