@@ -85,8 +85,6 @@ class LabelledMirror implements LabelledLegs {
   /** A device that is being removed shows no table any more, and its log is still to be written. */
   #lastLine = '';
   #isRemoved = false;
-  /** The ids of the table's legs, as of the last read. Null: that leg showed none. */
-  #tableLegs: readonly (string | null)[] = [];
   /** Other nodes depend on this node's access to the log, whatever legs its own table has. */
   #isShared = false;
   readonly #finder: LabelledDisks['finder'];
@@ -113,9 +111,7 @@ class LabelledMirror implements LabelledLegs {
       ...access,
       assumesUsed: init.assumeUsedDisks === true,
       findLabels: async () => (this.#isShared ? (this.#finder.findLabels?.().catch(() => []) ?? []) : []),
-      // A leg of the table may be on its way out or back, with an old log that calls it complete.
-      mayBeOutdated: (present) =>
-        !this.#isShared && this.#tableLegs.some((id) => id === null || !present.includes(id)),
+      isAlone: () => !this.#isShared,
       onFailed: (leg, error) => void this.#failed(leg, error),
       onUnprepared: (legs, regions) => this.onUnprepared(legs, regions),
     });
@@ -347,10 +343,6 @@ class LabelledMirror implements LabelledLegs {
     const numbers = await this.#numbers();
     const labels = await Promise.all(numbers.map((number) => this.#finder.read(number)));
     const legs = numbers.filter((_, i) => labels[i] !== null);
-    // The stand-in beside a lone leg has no label.
-    this.#tableLegs = (this.afterFailedFlush === 'holds' ? labels : labels.slice(0, 1)).map((label) =>
-      label === null || label === 'other' ? null : label.leg,
-    );
     await Promise.allSettled(legs.map(this.look));
     return legs;
   }

@@ -9,8 +9,8 @@ export interface CopiesAccess extends WitnessAccess {
   openLegs(): Promise<RawDisk[]>;
   /** The labels of the mirror on any disk, for a node that can read no leg of its table. Never rejects. */
   findLabels?(): Promise<readonly Label[]>;
-  /** The legs that were read may all be outdated. Unless an epoch is known, a witness has to show that they are not. */
-  mayBeOutdated?(present: readonly string[]): boolean;
+  /** No other node knows the epoch. If this one does not, the absent legs or a witness have to show it. */
+  isAlone?(): boolean;
   /** Every leg may hold other data, even if it looked blank when it was labelled. */
   readonly assumesUsed?: boolean;
   /** Random, and hexadecimal. */

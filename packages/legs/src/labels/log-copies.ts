@@ -37,9 +37,10 @@ import {
 import { FirstWrites } from './first-writes.js';
 import { writeLegLabel } from './growth.js';
 import type { Label } from './label.js';
-import { CopiesError, type LabelledDisk } from './labelled-disk.js';
+import { CopiesError, LabelledDisk } from './labelled-disk.js';
 import { COPY_BLOCK_BYTES, isLayout } from './layout.js';
 import { type LoadOptions, loadSession } from './load-session.js';
+import { recordWrittenOn } from './outdated-copy.js';
 import { unwritableWitness, Witnesses } from './witnesses.js';
 
 /** Carries the newest epoch to the next process, or to other nodes. */
@@ -377,8 +378,19 @@ export class LogCopies {
     if (isBehind || doubt === 'overtaken' || (proposed != null && hasMissed(label, present, proposed)))
       throw new CopiesError('the legs that can be read have an outdated copy of the log');
     const isUnknown = (this.#known ?? this.epochStore?.reached ?? null) === null;
-    if (doubt !== null && isUnknown && this.#access.mayBeOutdated?.(present) === true)
-      throw new CopiesError('a leg cannot be read, and no witness shows that the others have all data');
+    const needsProof = doubt !== null && isUnknown && this.#access.isAlone?.() === true;
+    if (needsProof && !(await this.#coversAbsent(label, present)))
+      throw new CopiesError('a leg is missing or newer, and no witness shows that the others have all data');
+  }
+
+  /** A table that replaces a leg lacks that leg, and the previous table may have gone on with it alone. */
+  async #coversAbsent(label: Label, present: readonly string[]): Promise<boolean> {
+    for (const id of absentOf(label, present)) {
+      const leg = await LabelledDisk.of(await this.#access.open(id), this.#access);
+      await leg?.disk.close();
+      if (leg?.label.leg !== id || !covers(label, leg.label)) return false;
+    }
+    return true;
   }
 
   /** A command that starts a mirror has checked the witness itself, and may overrule it. */
