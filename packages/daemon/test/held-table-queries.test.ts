@@ -43,6 +43,8 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
       survey: async () => LEGS,
       readRecord: async () => ({ devices: LEGS }),
       unwritten: () => null,
+      look: async (deviceNumber: string) => LEGS.find((leg) => leg.deviceNumber === deviceNumber),
+      recordWrittenOn: (leg: string) => use(leg).then(() => void events.push(`record on ${leg}`)),
     } as unknown as LabelledLegs,
     legs: null,
     memory: null,
@@ -74,8 +76,13 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
 }
 
 it.each([
-  ['once the stale leg has the region', ['dead'], false, ['write stale', 'yes', 'yes']],
-  ['only after that copy during a suspend, too', ['dead'], true, ['write stale', 'yes', 'yes']],
+  ['once the stale leg has the region', ['dead'], false, ['record on stale', 'write stale', 'yes', 'yes']],
+  [
+    'only after that copy during a suspend, too',
+    ['dead'],
+    true,
+    ['record on stale', 'write stale', 'yes', 'yes'],
+  ],
   ['unless the stale leg fails the copy', ['dead', 'stale'], false, ['no', 'no']],
   ['unless no complete leg can be read', ['dead', 'complete'], false, ['no', 'no']],
 ])('a held table may read any leg %s', async (_, failing, isSuspending, events) => {

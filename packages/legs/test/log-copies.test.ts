@@ -138,6 +138,32 @@ it('lets no leg leave that still trusts the file of another machine', async () =
   expect(legs.map(({ state }) => state)).toEqual(['member', 'out']);
 });
 
+it('a leg that has left records the regions that it is about to get', async () => {
+  const [stays, left] = (await Promise.all(LEGS.map((leg) => newLeg(leg)))) as [RawDisk, RawDisk];
+  let found: RawDisk | null = null;
+  const copies = await newCopies(undefined, { openLegs: async () => [stays], open: async () => found });
+  await copies.beginEpoch({});
+  const regionBytes = LAYOUT.regionSectors * 512;
+  const record = () => copies.recordWrittenOn(left.name, 2 * regionBytes + 1, 4 * regionBytes);
+  await expect(record()).rejects.toThrow('its label cannot be read');
+  found = left;
+  await record();
+  const alone = await newCopies(undefined, { openLegs: async () => [left] });
+  await alone.read();
+  expect(alone.written?.bytes[0]).toBe(0b1100);
+});
+
+it('a daemon that knows no epoch reads the member that its table lacks', async () => {
+  const [inTable, outside] = (await Promise.all(LEGS.map((leg) => newLeg(leg)))) as [RawDisk, RawDisk];
+  const site = { openLegs: async () => [inTable], onFailed: () => {}, isAlone: () => true };
+  const readWith = async (found: RawDisk | null) =>
+    (await newCopies(undefined, { ...site, open: async () => found })).read();
+  expect((await readWith(outside)).present).toEqual([inTable.name]);
+  await expect(readWith(null)).rejects.toThrow('a leg is missing or newer');
+  await (await newCopies(undefined, { openLegs: async () => [outside] })).beginEpoch({});
+  await expect(readWith(outside)).rejects.toThrow('a leg is missing or newer');
+});
+
 it('does not record the only leg with a copy as stale', async () => {
   const disk = await newLeg(LEGS[0] as string);
   const copies = await newCopies(undefined, { openLegs: async () => [disk], onFailed: () => {} });

@@ -72,6 +72,8 @@ class LabelledMirror implements LabelledLegs {
   users = 0;
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed = new Set<string>();
+  /** Like {@link unnamed}, but it stays true after such a device was reported as failed. */
+  hasUnnamedLeg = false;
   leftLegs: readonly string[] = [];
   recordForStart: ImageRecord | null = null;
   /** Kept beside the line, because answers to IN_SYNC read it. */
@@ -112,6 +114,7 @@ class LabelledMirror implements LabelledLegs {
       assumesUsed: init.assumeUsedDisks === true,
       findLabels: async () => (this.#isShared ? (this.#finder.findLabels?.().catch(() => []) ?? []) : []),
       isAlone: () => !this.#isShared,
+      hasUnnamedLeg: () => !this.#isShared && this.hasUnnamedLeg,
       onFailed: (leg, error) => void this.#failed(leg, error),
       onUnprepared: (legs, regions) => this.onUnprepared(legs, regions),
     });
@@ -215,6 +218,9 @@ class LabelledMirror implements LabelledLegs {
 
   readonly readRecord: LabelledLegs['readRecord'] = () => this.copies.readRecord();
 
+  readonly recordWrittenOn: LabelledLegs['recordWrittenOn'] = (leg, from, to) =>
+    this.copies.recordWrittenOn(leg, from, to);
+
   readonly isProven: LabelledLegs['isProven'] = () => this.copies.isProven();
 
   readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);
@@ -261,6 +267,7 @@ class LabelledMirror implements LabelledLegs {
     const probe = (deviceNumber: string): Promise<NamedLeg> =>
       this.look(deviceNumber).catch(() => {
         this.unnamed.add(deviceNumber);
+        this.hasUnnamedLeg = true;
         return { ...unknown, deviceNumber };
       });
     return line === null ? null : surveyLine(line, probe);
@@ -380,6 +387,7 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   let isClosed = false;
   const read = async (target: Uint8Array, sectors = 0): Promise<void> => {
     mirror.unnamed.clear();
+    mirror.hasUnnamedLeg = false;
     const log = await copies.read();
     const { image, isSteady, label, record } = log;
     mirror.recordForStart = recordForStart(log, Math.floor(Date.now() / 1000));

@@ -132,6 +132,8 @@ export interface LabelledLegs {
   findSources(): Promise<RecordedLeg[]>;
   /** The record in the copies of the log. Rejects if no current copy can be read. */
   readRecord(): Promise<ImageRecord>;
+  /** See `LogCopies.recordWrittenOn`. */
+  readonly recordWrittenOn: (leg: string, from: number, to: number) => Promise<void>;
   /** See `LogCopies.isProven`. Rejects if no copy can be read. */
   isProven(): Promise<boolean>;
   /** See `LogCopies.hasBetterFirst`. */

@@ -19,6 +19,7 @@ import type { LateReply } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { CopiesToStaleLegs } from '../resync/copies-to-stale-legs.js';
 import { writableLegs } from '../resync/open-legs.js';
+import { openRecordingLegs } from '../resync/recording-legs.js';
 
 const REPEAT_MS = 1000;
 
@@ -67,7 +68,7 @@ export class HeldTableQueries {
     return new CopiesToStaleLegs({
       parameters: table.disk.parameters,
       legs: table.labelled ?? { survey: () => this.#surveyBare(), readRecord: () => this.#bareRecord() },
-      openLegs: table.copies.openLegs ?? openLegs,
+      openLegs: openRecordingLegs(table.copies.openLegs ?? openLegs, table.labelled),
     });
   }
 

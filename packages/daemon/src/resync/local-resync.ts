@@ -34,6 +34,7 @@ import { areSourcesEqual } from './equal-sources.js';
 import type { OnDemandInit } from './on-demand-rebuild.js';
 import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
 import { RebuildGate } from './rebuild-gate.js';
+import { openRecordingLegs } from './recording-legs.js';
 import { SourceCatchUp } from './source-catch-up.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
@@ -286,7 +287,7 @@ export class LocalResync {
   }
 
   async #openLegs(mayLackLegs: boolean): Promise<readonly LegIo[] | null> {
-    const open = this.#init.openLegs ?? openLegs;
+    const open = openRecordingLegs(this.#init.openLegs ?? openLegs, this.#init.mirror.labelled);
     const places = await this.#findLegs();
     if (places === null) return null;
     return mayLackLegs ? openAnyLegs(open, places) : open(places);

@@ -11,6 +11,8 @@ export interface CopiesAccess extends WitnessAccess {
   findLabels?(): Promise<readonly Label[]>;
   /** No other node knows the epoch. If this one does not, the absent legs or a witness have to show it. */
   isAlone?(): boolean;
+  /** The table has a device whose label was never read. The record may take it for a leg that has a copy. */
+  hasUnnamedLeg?(): boolean;
   /** Every leg may hold other data, even if it looked blank when it was labelled. */
   readonly assumesUsed?: boolean;
   /** Random, and hexadecimal. */

@@ -143,7 +143,11 @@ export class LogCopies {
    */
   get isAheadOfLeg(): boolean {
     const session = this.#session;
-    return session?.hasNewRegions === true && lacksCopy(session);
+    return session?.hasNewRegions === true && this.#lacksCopy(session);
+  }
+
+  #lacksCopy(session: Session): boolean {
+    return lacksCopy(session) || this.#access.hasUnnamedLeg?.() === true;
   }
 
   /** The next write tries those legs again. */
@@ -210,6 +214,15 @@ export class LogCopies {
     isMarked: IsMarked = () => true,
   ): Promise<void> {
     return this.#write(image, runs, count, isMarked, false);
+  }
+
+  /**
+   * Call it before bytes `from..to-1` of a local mirror are copied to a leg (rule: a leg knows where it has data).
+   * Rejects if the leg must not get them.
+   */
+  async recordWrittenOn(id: string, from: number, to: number): Promise<void> {
+    if (this.members?.includes(id) !== true)
+      await this.#queue(() => recordWrittenOn(this.#access, id, from, to));
   }
 
   /** As of the last read or write: the recorded length in sectors. Null: that has failed. */
@@ -417,7 +430,7 @@ export class LogCopies {
     isMarked: IsMarked,
   ): Promise<void> {
     if (session.repairs.length > 0) await repair(session);
-    session.hasNewRegions &&= lacksCopy(session);
+    session.hasNewRegions &&= this.#lacksCopy(session);
     const due = session.content.takeDue(image, runs, count);
     if (due.length > 0) await writeCopies(session, due);
     const { pieces, fresh, hasNewRegions } = session.content.apply(image, runs, count, isMarked);
