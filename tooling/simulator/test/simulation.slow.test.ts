@@ -568,6 +568,24 @@ const STORY_SEEDS = [
   4_611_000_384,
   // Legs are pulled during `down`, and the daemon loses its state. The leg that has stayed is the source.
   4_711_504_076,
+  // A new leg's label cannot be read when its table begins, and the daemon loses its state.
+  4_807_650_014,
+  // A leg gets copies before it has the log, from a held table or the copier. Then a start is forced from it.
+  5_107_570_016, 5_207_700_074, 5_207_700_172,
+  // The same leg has missed a growth.
+  5_307_420_053,
+  // A leg with an unreadable label is taken for a missing leg that is back, and must get no first write.
+  5_207_540_031,
+  // The state is lost in a replacement, after the old leg has gone on alone. There is no witness.
+  5_307_540_111,
+  // A drop's load waits for the resume of the previous daemon's drop.
+  5_307_500_003,
+  // The read that wakes the kernel reaches a stale leg, while programs read directly.
+  5_407_540_028,
+  // A drop's suspend finds no daemon. The two legs that stay are equal, so both are complete.
+  5_411_510_042,
+  // A leg cannot read any region of a mirror that is still to grow, and counts as dead.
+  5_511_420_003,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -32,7 +32,7 @@ export class BadSectors {
     for (let i = random.below(3); i >= 0; i--)
       disk.bad.add(random.below(parameters.firstRegionCount ?? parameters.regionCount));
     this.#spoilt.add(disk);
-    this.#unreadable = disk.bad.size === parameters.regionCount ? disk : null;
+    this.#unreadable = this.#isAllBad(disk) ? disk : null;
     this.#wasDropped = false;
     for (const region of disk.bad) ledger.badRegions.add(region);
     this.#site.onMediaFault?.(disk);
@@ -62,7 +62,12 @@ export class BadSectors {
     const isInUse = hosts.every(
       ({ mapper, kernel }) => kernel.live?.inSync && mapper.table?.paths.some((path) => path.disk === disk),
     );
-    return disk.bad.size === parameters.regionCount || this.#wasDropped || !(isInUse || parameters.clustered);
+    return this.#isAllBad(disk) || this.#wasDropped || !(isInUse || parameters.clustered);
+  }
+
+  /** The mirror may not have its final length yet. */
+  #isAllBad({ bad }: Disk): boolean {
+    return bad.size === this.#site.hosts[0]?.mapper.regionCount;
   }
 
   get #isDropped(): boolean {

@@ -275,8 +275,11 @@ export class Host implements System, MirrorIo {
     );
   }
 
+  /** Wakes the kernel. With direct reads this device is hidden, and no program gets the data. */
   readMirror(region: number): void {
-    if (this.mapper.isOpen) this.kernel.submit(this.#begin(region, false));
+    if (!this.mapper.isOpen) return;
+    const bio = this.#begin(region, false);
+    this.kernel.submit(this.mapper.reads === null ? bio : Object.assign(bio, { floor: [] }));
   }
 
   submit(region: number, isWrite: boolean): void {

@@ -192,8 +192,12 @@ export class LabelLedger extends Ledger {
     });
   }
 
-  /** I7. */
+  /** I1 as for a write, and I7. A new leg starts no mirror, and a leg that has missed a growth starts a shorter one. */
   override checkCopy(node: number, region: number, to: Disk): void {
+    const disk = this.#subject.disks.find((one) => one === to);
+    const couldStart = disk !== undefined && (disk.label?.epoch ?? 0) > 0 && region < disk.regionCount;
+    if (couldStart && !disk.isWritten(region) && hasData(this.acknowledged, region))
+      throw new SimulationFailure('I1', `${disk.name} takes a copy that its log lacks`, { node, region });
     if (this.#mayBeWritten.has(region) || this.isAllWritten) return;
     throw new SimulationFailure('I7', `a region that was never written is copied to ${to.name}`, {
       node,

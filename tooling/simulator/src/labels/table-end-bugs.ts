@@ -136,4 +136,34 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 4_711_504_076,
     on: 'all faults and labels',
   },
+  {
+    ...change('legs/src/labels/log-copies.ts', 'this.members?.includes(id) !== true', 'false'),
+    name: 'a leg without the log gets a copy of a region that it does not know',
+    seed: 5_207_700_172,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/devices/labelled-store.ts', 'this.hasUnnamedLeg = true;', ''),
+    name: 'a leg that was taken for another gets a first write',
+    seed: 5_207_540_031,
+    on: 'labels',
+  },
+  {
+    ...change('legs/src/labels/log-copies.ts', 'this.#access.isAlone?.() === true', 'false'),
+    name: 'lost state: a table goes on although the leg that it lacks is newer',
+    seed: 5_307_540_111,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/local-failover/leg-changer.ts', 'throw new TableReplaced();', 'return;'),
+    name: 'a drop replaces a table for which it was not planned',
+    seed: 5_307_500_003,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/resync/local-resync.ts', '{ ...stored, tracksLegs: true }', 'stored'),
+    name: 'end: equal legs are not compared after a drop whose suspend found no daemon',
+    seed: 5_411_510_042,
+    on: 'all faults and labels',
+  },
 ];
