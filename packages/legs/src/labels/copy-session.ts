@@ -90,8 +90,8 @@ export async function join(session: Session, access: CopiesAccess): Promise<void
   const joiners: LabelledDisk[] = [];
   for (const id of wanted) {
     if (failed.has(id) || session.copies.some((copy) => idOf(copy) === id)) continue;
-    const found = await LabelledDisk.of(await access.open(id), access);
-    const why = found?.label.leg === id ? whyNotBehind(label, found.label) : 'its label cannot be read';
+    const found = await LabelledDisk.withId(id, access);
+    const why = found === null ? 'its label cannot be read' : whyNotBehind(label, found.label);
     if (found !== null && why === null) joiners.push(found);
     else {
       failed.set(id, new CopiesError(why ?? ''));

@@ -69,6 +69,17 @@ export class LabelledDisk {
     return null;
   }
 
+  /** Like {@link of}, for the disk with this id. Another disk may have taken its device number since it was found. */
+  static async withId(
+    id: string,
+    access: Parameters<typeof LabelledDisk.of>[1] & { open(id: string): Promise<RawDisk | null> },
+  ): Promise<LabelledDisk | null> {
+    const found = await LabelledDisk.of(await access.open(id), access);
+    if (found === null || found.label.leg === id) return found;
+    await found.disk.close();
+    return null;
+  }
+
   /** Writes the other slot. The fields that belong to this disk are not taken from `next`. */
   async write(next: Label, hasOldData = this.label.hasOldData): Promise<void> {
     const { leg, sequence } = this.label;

@@ -83,7 +83,7 @@ async function openLegs(
     const [id] = lists.flatMap((one) => (one == null ? [] : absentOf(one, tried)));
     if (id === undefined) break;
     tried.push(id);
-    const found = await LabelledDisk.of(await access.open(id), access);
+    const found = await LabelledDisk.withId(id, access);
     if (found !== null) disks.push(found);
   }
   return disks;

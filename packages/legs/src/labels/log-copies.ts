@@ -399,9 +399,9 @@ export class LogCopies {
   /** A table that replaces a leg lacks that leg, and the previous table may have gone on with it alone. */
   async #coversAbsent(label: Label, present: readonly string[]): Promise<boolean> {
     for (const id of absentOf(label, present)) {
-      const leg = await LabelledDisk.of(await this.#access.open(id), this.#access);
+      const leg = await LabelledDisk.withId(id, this.#access);
       await leg?.disk.close();
-      if (leg?.label.leg !== id || !covers(label, leg.label)) return false;
+      if (leg === null || !covers(label, leg.label)) return false;
     }
     return true;
   }

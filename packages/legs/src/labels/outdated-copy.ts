@@ -14,9 +14,9 @@ export async function recordWrittenOn(
   from: number,
   to: number,
 ): Promise<void> {
-  const leg = await LabelledDisk.of(await access.open(id), access);
+  const leg = await LabelledDisk.withId(id, access);
+  if (leg === null) throw new CopiesError('its label cannot be read');
   try {
-    if (leg?.label.leg !== id) throw new CopiesError('its label cannot be read');
     // A new leg has no copy yet, and starts no mirror.
     if (leg.label.epoch === 0) return;
     const regionBytes = leg.label.regionSectors * SECTOR_BYTES;
@@ -26,7 +26,7 @@ export async function recordWrittenOn(
     for (let region = Math.floor(from / regionBytes); region < end; region++)
       await setWritten(leg, region, block);
   } finally {
-    await leg?.disk.close();
+    await leg.disk.close();
   }
 }
 

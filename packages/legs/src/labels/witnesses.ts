@@ -27,7 +27,7 @@ export class Witnesses {
 
   /** The label that the witness of `label` has. Null: there is none, or it cannot be read. */
   async labelOf(label: Label): Promise<Label | null> {
-    const witness = await LabelledDisk.of(await this.#open(label, label.witness), this.#access);
+    const witness = await this.#openLabelled(label, label.witness);
     await witness?.disk.close();
     return witness?.label ?? null;
   }
@@ -41,7 +41,7 @@ export class Witnesses {
   /** Returns whether that succeeded. */
   async write(id: string, label: Label): Promise<boolean> {
     const { allocate } = this.#access;
-    const witness = await LabelledDisk.of(await this.#open(label, id), this.#access);
+    const witness = await this.#openLabelled(label, id);
     // A device without the label is not the witness. A file without it is new.
     const disk = witness?.disk ?? (id === label.witnessDevice ? null : await this.#open(label, id));
     if (disk === null) return false;
@@ -54,6 +54,11 @@ export class Witnesses {
     return write()
       .catch(() => false)
       .finally(() => disk.close());
+  }
+
+  async #openLabelled(label: Label, id: string | null): Promise<LabelledDisk | null> {
+    if (id !== null && id === label.witnessDevice) return LabelledDisk.withId(id, this.#access);
+    return LabelledDisk.of(await this.#open(label, id), this.#access);
   }
 
   async #open({ witnessDevice }: Label, id: string | null): Promise<RawDisk | null> {

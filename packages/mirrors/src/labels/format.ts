@@ -14,8 +14,10 @@ import {
   type RawDisk,
   writeFirstLabel,
 } from '@dmlog/legs/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { ProbedDevice } from '../devices/block-device.js';
-import { newId, newTag } from './disks.js';
+import { labelOfOpenDisk, newId, newTag } from './disks.js';
+import type { FoundDisk } from './found-disks.js';
 import { SAMPLE_BYTES, samplePositions } from './samples.js';
 
 const MIB = 1 << 20;
@@ -32,6 +34,18 @@ async function withDisk<Result>(
 ): Promise<Result> {
   const disk = await openDirectDisk(deviceNumber, true);
   return use(disk).finally(() => disk.close());
+}
+
+/** Another disk may have taken the device number since the scan. */
+function withFoundDisk(found: FoundDisk, use: (disk: RawDisk) => Promise<void>): Promise<void> {
+  return withDisk(found.deviceNumber, async (disk) => {
+    const reading = await labelOfOpenDisk(disk);
+    if (reading.kind === 'label' && reading.label.leg === found.label.leg) return use(disk);
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${found.path} has just become another disk, and is left alone: repeat the command`,
+    );
+  });
 }
 
 /**
@@ -130,9 +144,12 @@ export const newLegLabel = (label: Label, leg: string, hasOldData: boolean): Lab
 });
 
 /** Takes label and partition table away. The data stays. */
-export const unlabelDisk = (deviceNumber: string): Promise<void> =>
-  withDisk(deviceNumber, (disk) => disk.write(alignedBuffer(MIB), 0));
+const unlabel = (disk: RawDisk): Promise<void> => disk.write(alignedBuffer(MIB), 0);
+
+export const unlabelDisk = (deviceNumber: string): Promise<void> => withDisk(deviceNumber, unlabel);
+
+export const unlabelFoundDisk = (found: FoundDisk): Promise<void> => withFoundDisk(found, unlabel);
 
 /** Gives a leg another label, in both slots. */
-export const relabelDisk = (deviceNumber: string, label: Label): Promise<void> =>
-  withDisk(deviceNumber, (disk) => writeFirstLabel(disk, { ...label, sequence: 0 }, alignedBuffer));
+export const relabelDisk = (found: FoundDisk, label: Label): Promise<void> =>
+  withFoundDisk(found, (disk) => writeFirstLabel(disk, { ...label, sequence: 0 }, alignedBuffer));

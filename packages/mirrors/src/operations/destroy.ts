@@ -5,7 +5,7 @@ import { CommandFailure, ExitCode } from '../common/failure.js';
 import { fileOf, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { thisOwner, witnessFileOf } from '../labels/disks.js';
-import { unlabelDisk } from '../labels/format.js';
+import { unlabelFoundDisk } from '../labels/format.js';
 import { MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
 import { whyForeign } from '../labels/own-cluster.js';
 import { updateUdevRules } from '../udev/hide.js';
@@ -44,7 +44,7 @@ export async function destroyLabelled(name: string, environment: MirrorEnvironme
   const read = await disks.withCopies({ isWritable: false }, (copies) => copies.read()).catch(() => null);
   const nonMembers = disks.nonMembers(read?.record ?? null);
   const own = disks.all.filter((disk) => !nonMembers.has(disk));
-  for (const { deviceNumber } of own) await unlabelDisk(deviceNumber);
+  for (const disk of own) await unlabelFoundDisk(disk);
   await rm(witnessFileOf(mirror), { force: true });
   await removeFile(fileOf(environment.mirrorsDirectory ?? MIRRORS_DIRECTORY, name));
   await updateUdevRules(environment);

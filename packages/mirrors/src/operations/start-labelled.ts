@@ -169,9 +169,9 @@ async function makeFromLabels(
     const next = { ...flags, wait: 0, force: plan.copiesAll, failed: [...(flags.failed ?? []), ...out] };
     if (out.length > 0) return makeFromLabels(declaration, next, connect, environment);
   }
-  for (const { deviceNumber, label } of others)
-    if (whyNotBehind(facts.label, label) !== null)
-      await relabelDisk(deviceNumber, newLegLabel(facts.label, newId(), true));
+  for (const disk of others)
+    if (whyNotBehind(facts.label, disk.label) !== null)
+      await relabelDisk(disk, newLegLabel(facts.label, newId(), true));
   const numbers = [...legs, ...others].map(({ deviceNumber }) => deviceNumber);
   const lacksLeg = legs.length < facts.record.inTable && !copiesAll;
   const sinceMs = Date.now();
