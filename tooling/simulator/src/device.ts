@@ -134,13 +134,16 @@ export class Device implements MirrorIo, LegIo {
 
   read(leg: number, bio: Bio, done: (ok: boolean) => void): void {
     const { legs, readsAnything } = this.volume;
+    // The excuse may end while the read is under way.
+    const isOld = (least: number, at: number): boolean => legs.read(leg, bio.from + at) < least;
+    const wasExcused = bio.floor.some(isOld) && readsAnything(this, bio.region);
     this.#landings.push({
       run: () => {
         if (legs.failed[leg] === true) return done(false);
         for (let block = bio.from; block < bio.to; block++) {
           const value = legs.read(leg, block);
           const floor = bio.floor[block - bio.from] as number;
-          if (value >= floor || readsAnything(this, bio.region)) continue;
+          if (value >= floor || wasExcused || readsAnything(this, bio.region)) continue;
           const what = `read block ${block} from leg ${leg}: write ${value}, but ${floor} had been acknowledged before it was read`;
           this.machine.around.fail(
             new SimulationFailure('I4', what, { node: this.nodeId, region: bio.region }),

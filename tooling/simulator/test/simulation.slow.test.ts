@@ -586,6 +586,10 @@ const STORY_SEEDS = [
   5_411_510_042,
   // A leg cannot read any region of a mirror that is still to grow, and counts as dead.
   5_511_420_003,
+  // A read is under way when the node dies that has seen a leg lose its cache.
+  5_000_000_438,
+  // During `up`, a leg comes back under the device number of the witness.
+  5_607_600_342,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -166,4 +166,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 5_411_510_042,
     on: 'all faults and labels',
   },
+  {
+    ...change('legs/src/labels/labelled-disk.ts', 'found.label.leg === id', 'true'),
+    name: "a leg that has taken the witness's device number is written as the witness",
+    seed: 5_607_600_342,
+    on: 'labels',
+  },
 ];
