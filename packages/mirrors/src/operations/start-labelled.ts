@@ -339,8 +339,12 @@ function refusalText(
     return `the machine ${plan.owner} has it up. Take it down there. If you are sure that it is powered off: dmlogctl up ${name} --take-over`;
   const there = pathsOf(legs);
   const names = plan.absent.map((id) => record.devices.find(({ identity }) => identity === id)?.name ?? id);
-  const away = names.length === 0 ? 'another disk' : `the leg that was ${names.join(' and ')}`;
+  const [those, is, has, it, disk] =
+    names.length > 1
+      ? ['legs that were', 'are', 'have', 'them', 'those disks']
+      : ['leg that was', 'is', 'has', 'it', 'that disk'];
+  const away = names.length === 0 ? 'another disk' : `the ${those} ${names.join(' and ')}`;
   if (plan.kind === 'unproven')
-    return `${away} is missing, and no witness shows whether the mirror ran on it without ${there}. Bring that disk back. To start anyway: ${force}`;
-  return `${there} ${legs.length === 1 ? 'lacks' : 'lack'} data that only ${away} has. Bring that disk back. To start with the available legs, and lose the rest: ${force}`;
+    return `${away} ${is} missing, and no witness shows whether the mirror ran on ${it} without ${there}. Bring ${disk} back. To start anyway: ${force}`;
+  return `${there} ${legs.length === 1 ? 'lacks' : 'lack'} data that only ${away} ${has}. Bring ${disk} back. To start with the available legs, and lose the rest: ${force}`;
 }
