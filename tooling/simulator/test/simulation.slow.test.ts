@@ -590,6 +590,8 @@ const STORY_SEEDS = [
   5_000_000_438,
   // During `up`, a leg comes back under the device number of the witness.
   5_607_600_342,
+  // Daemons die while they write the witness's file, and then the power is cut.
+  5_707_505_075,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -29,6 +29,12 @@ export const WITNESS_DIRECTORY = '/etc/dmlog/witness';
 /** Holds both slots of a label. */
 const WITNESS_FILE_BYTES = 65_536;
 
+/**
+ * A process that is killed before an fsync would leave a slot in the page cache. The next would overwrite the other
+ * slot, and a power cut could then tear both.
+ */
+const SYNCED = constants.O_RDWR | constants.O_DSYNC;
+
 export const newId = (): string => randomBytes(ID_BYTES).toString('hex');
 export const newTag = (): string => randomBytes(TAG_BYTES).toString('hex');
 
@@ -52,17 +58,15 @@ export const witnessFileOf = (mirror: string): string => `${WITNESS_DIRECTORY}/$
 /** It is written in place, so a full file system does not keep a leg from being dropped. */
 async function openWitnessFile(mirror: string): Promise<RawDisk> {
   const path = witnessFileOf(mirror);
-  const file = await open(path, constants.O_RDWR).catch(() => makeOrRead(path));
+  const file = await open(path, SYNCED).catch(() => makeOrRead(path));
   const whole = (count: number, bytes: Uint8Array): void => {
     if (count !== bytes.byteLength) throw new Error(`${path} took ${count} of ${bytes.byteLength} bytes`);
   };
   return {
     name: path,
     read: async (target, at) => whole((await file.read(target, 0, target.byteLength, at)).bytesRead, target),
-    write: async (source, at) => {
-      whole((await file.write(source, 0, source.byteLength, at)).bytesWritten, source);
-      await file.datasync();
-    },
+    write: async (source, at) =>
+      whole((await file.write(source, 0, source.byteLength, at)).bytesWritten, source),
     close: () => file.close().catch(() => undefined),
   };
 }
@@ -76,7 +80,7 @@ async function makeOrRead(path: string): Promise<FileHandle> {
       const handle = await open(changed, 'r');
       await handle.sync().finally(() => handle.close());
     }
-    return await open(path, constants.O_RDWR);
+    return await open(path, SYNCED);
   } catch {
     return open(path, 'r');
   }

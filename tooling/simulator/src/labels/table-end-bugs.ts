@@ -172,4 +172,15 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 5_607_600_342,
     on: 'labels',
   },
+  {
+    ...change('mirrors/src/labels/disks.ts', ' | constants.O_DSYNC', ''),
+    given: change(
+      'mirrors/src/labels/disks.ts',
+      'await file.write(source, 0, source.byteLength, at)',
+      'await file.write(source, 0, source.byteLength, at).finally(() => file.datasync())',
+    ),
+    name: "a killed daemon leaves a slot of the witness's file in the cache",
+    seed: 5_707_505_075,
+    on: 'labels',
+  },
 ];

@@ -2,11 +2,12 @@
  * In the place of `node:fs`, `node:os` and the readers of `@dmlog/base`, where a labelled mirror asks for the
  * machine's id, the file of its witness, and the names of device-mapper devices.
  */
+import { constants } from 'node:fs';
 import { FAILURE } from '../store-io.js';
 import { PAGE_BYTES } from './pages.js';
 import { caller, currentSystem, labelledSystem, NO_ENTRY } from './system.js';
 
-export { constants } from 'node:fs';
+export { constants };
 
 const BLOCK = '/sys/block';
 const WITNESS = /\/witness\/[0-9a-f]+$/;
@@ -53,15 +54,26 @@ export function open(path: string, flags: string | number): Promise<object> {
     return { bytesRead: PAGE_BYTES };
   };
   const sync = () => whileItWorks(() => (WITNESS.test(path) ? file.sync() : file.syncDirectory()));
+  const isSynced = typeof flags === 'number' && (flags & constants.O_DSYNC) !== 0;
+  const writeAt = async (source: Uint8Array, position: number): Promise<{ bytesWritten: number }> => {
+    const writer = caller();
+    const written = await whileItWorks(() => {
+      if (isSynced) file.syncer = writer;
+      return write(source, position);
+    });
+    if (isSynced) await sync().finally(() => (file.syncer = null));
+    return written;
+  };
   return whileItWorks(() => {
+    // A process ends only after its system call.
+    if (file.syncer?.dead === true) file.sync();
     if (flags === 'wx' && (file.isReadOnly || file.size !== null)) throw FAILURE;
     if (flags === 'wx') file.size = 0;
     if (file.size === null) throw NO_ENTRY;
     return {
       read: (target: Uint8Array, _offset: number, _length: number, at: number) =>
         whileItWorks(() => read(target, at)),
-      write: (source: Uint8Array, _offset: number, _length: number, at: number) =>
-        whileItWorks(() => write(source, at)),
+      write: (source: Uint8Array, _offset: number, _length: number, at: number) => writeAt(source, at),
       writeFile: (source: Uint8Array) => whileItWorks(() => write(source, 0)),
       sync,
       datasync: sync,

@@ -11,6 +11,8 @@ export class WitnessFile {
   fails = false;
   /** It is not there, and cannot be made. */
   readonly isReadOnly: boolean;
+  /** The process that is in a write with `O_DSYNC`, whose data is in the cache. */
+  syncer: { readonly dead?: boolean } | null = null;
   #durableSize = 0;
   #isLinked = false;
 
@@ -19,6 +21,7 @@ export class WitnessFile {
   }
 
   sync(): void {
+    this.syncer = null;
     this.durable.copyFrom(this.cached);
     this.#durableSize = this.size ?? 0;
   }
@@ -34,6 +37,7 @@ export class WitnessFile {
 
   /** Each sector in the cache is lost, or gets to the medium. */
   losePower(random: Random): void {
+    this.syncer = null;
     if (this.size === null) return;
     this.#isLinked ||= random.chance(0.5);
     if (!this.#isLinked) return this.remove();
