@@ -55,11 +55,10 @@ export class LocalReads implements DirectReads {
       );
     // The lost daemon may have answered early. The kernel would then read the target of a rebuild without asking.
     if (this.#log instanceof DiskLog && this.#log.hasLostState) {
-      if (facts.hasWrongFirst && labelled !== undefined)
+      const mayHaveStaleLeg = facts.hasWrongFirst || (recorded !== null && staleInTable(recorded).length > 0);
+      if (labelled !== undefined && mayHaveStaleLeg)
         return recorded === null ? { kind: 'halted' } : survivorsOf(recorded, this.#mirror.failures.unsound);
       if (recorded !== null && isRebuiltFromFirst(recorded)) return verdictOf(recorded, null);
-      if (recorded !== null && labelled !== undefined && staleInTable(recorded).length > 0)
-        return survivorsOf(recorded, this.#mirror.failures.unsound);
     }
     if (recorded !== null && !facts.hasWrongFirst && this.#copier?.rebuildsFromSeveral === true)
       return survivorsOf(recorded, this.#mirror.failures.unsound);

@@ -73,13 +73,9 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
-    ...change(
-      'daemon/src/read-path/local-reads.ts',
-      'if (facts.hasWrongFirst && labelled',
-      'if (recorded === null && facts.isHeld && labelled',
-    ),
-    name: 'lost state: a held table with a stale leg takes reads',
-    seed: 3_711_520_043,
+    ...change('daemon/src/read-path/local-reads.ts', 'labelled !== undefined && mayHaveStaleLeg', 'false'),
+    name: 'lost state: a labelled table with a stale leg takes reads',
+    seed: 4_311_520_100,
     on: 'all faults and labels',
   },
   {
@@ -113,12 +109,6 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     name: 'end: a daemon that cannot read the log of a rebuild sends reads through the mirror',
     seed: 4_107_401_093,
     on: 'labels',
-  },
-  {
-    ...change('daemon/src/read-path/local-reads.ts', 'staleInTable(recorded).length > 0', 'false'),
-    name: 'lost state: a table with a stale leg that seems in sync takes reads',
-    seed: 4_311_520_100,
-    on: 'all faults and labels',
   },
   {
     ...change(
