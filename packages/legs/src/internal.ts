@@ -91,6 +91,7 @@ export {
 export { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from './labels/cluster.js';
 export type { CopiesAccess } from './labels/copies-access.js';
 export { CopyContent, firstContent } from './labels/copy-content.js';
+export type { EpochChange } from './labels/epoch-changer.js';
 export {
   absentOf,
   covers,
@@ -103,6 +104,7 @@ export {
   whyNotBehind,
 } from './labels/epochs.js';
 export { lengthenImage } from './labels/growth.js';
+export type { EpochStore } from './labels/known-epoch.js';
 export {
   ID_BYTES,
   isWitness,
@@ -129,8 +131,6 @@ export {
   writtenAtOf,
 } from './labels/layout.js';
 export {
-  type EpochChange,
-  type EpochStore,
   type FoundLog,
   LogCopies,
   type ReadLog,

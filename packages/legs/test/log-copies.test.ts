@@ -83,7 +83,7 @@ it('begins no epoch on legs that are behind a label that was seen before', async
 
 it('trusts no legs that are behind the epoch of an earlier process', async () => {
   const copies = await newCopies();
-  copies.epochStore = { reached: { epoch: 2, settled: 2, tags: ['2'.repeat(16)] }, keep: () => {} };
+  copies.known.store = { reached: { epoch: 2, settled: 2, tags: ['2'.repeat(16)] }, keep: () => {} };
   await expect(copies.read()).rejects.toThrow('outdated');
 });
 
@@ -443,7 +443,7 @@ it('settles no epoch without a leg until the other nodes have confirmed it', asy
   const disk = await newLeg(LEGS[0] as string, { ...LABEL, isClustered: true });
   const copies = await newCopies(undefined, { openLegs: async () => [disk] });
   let isConfirmed = false;
-  copies.epochStore = { reached: null, keep: () => {}, propose: async () => isConfirmed };
+  copies.known.store = { reached: null, keep: () => {}, propose: async () => isConfirmed };
   for (let attempt = 0; attempt < 3; attempt++)
     await expect(copies.beginEpoch({})).rejects.toThrow('not confirmed');
   expect((await copies.read()).label).toMatchObject({ epoch: 2, settled: 1 });
@@ -454,7 +454,7 @@ it('settles no epoch without a leg until the other nodes have confirmed it', asy
 it('trusts a leg that has missed a proposed epoch only beside all other legs', async () => {
   const disks = await Promise.all(LEGS.map((leg) => newLeg(leg)));
   const copies = await newCopies(undefined, { openLegs: async () => disks });
-  copies.epochStore = { reached: null, keep: () => {}, proposed: { epoch: 2, tag: '2'.repeat(16) } };
+  copies.known.store = { reached: null, keep: () => {}, proposed: { epoch: 2, tag: '2'.repeat(16) } };
   expect((await copies.read()).label.epoch).toBe(1);
   disks.pop();
   await expect(copies.read()).rejects.toThrow('outdated');

@@ -14,8 +14,8 @@ export const UNGUARDED_FIRST_WRITES = change(
 );
 
 export const UNCONFIRMED_DROPS = change(
-  'legs/src/labels/log-copies.ts',
-  'if (leaves) await this.#propose(session.label);',
+  'legs/src/labels/epoch-changer.ts',
+  'if (leaves) await this.#known.propose(session.label);',
   '',
 );
 

@@ -226,12 +226,12 @@ class LabelledMirror implements LabelledLegs {
   readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);
 
   keepEpochs(store: EpochStore): void {
-    this.copies.epochStore ??= store;
+    this.copies.known.store ??= store;
   }
 
   shareEpochs(store: EpochStore, isInUse = true): void {
     if (this.#isShared && !isInUse) return;
-    this.copies.epochStore = store;
+    this.copies.known.store = store;
     this.#isShared = true;
   }
 

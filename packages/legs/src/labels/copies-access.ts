@@ -26,3 +26,6 @@ export interface CopiesAccess extends WitnessAccess {
   /** Such legs were not prepared for a first write. Called each time, before any copy calls the region written. */
   onUnprepared?(legs: readonly string[], regions: readonly number[]): void;
 }
+
+/** False for a command that starts a mirror. It has checked the witness itself, and may overrule it. */
+export const isInUse = ({ onFailed }: CopiesAccess): boolean => onFailed !== undefined;

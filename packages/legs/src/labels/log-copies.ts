@@ -2,14 +2,12 @@ import { serialQueue } from '@dmlog/base';
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, isComplete } from '@dmlog/log/internal';
-import type { ClusterClaim } from './cluster.js';
-import type { CopiesAccess } from './copies-access.js';
+import { type CopiesAccess, isInUse } from './copies-access.js';
 import { CopyContent, type IsMarked, type LogContent } from './copy-content.js';
 import {
   closeAll,
   completeMembersOf,
   hasItsMembers,
-  hasOnlyStale,
   hasOnlyWanted,
   idOf,
   join,
@@ -24,52 +22,16 @@ import {
   updateWanted,
   writeCopies,
 } from './copy-session.js';
-import {
-  absentOf,
-  covers,
-  doubtOf,
-  type Epoch,
-  hasMissed,
-  nextEpoch,
-  type ProposedEpoch,
-  settle,
-} from './epochs.js';
+import { type EpochChange, EpochChanger } from './epoch-changer.js';
+import { doubtOf } from './epochs.js';
 import { FirstWrites } from './first-writes.js';
-import { writeLegLabel } from './growth.js';
+import { KnownEpoch } from './known-epoch.js';
 import type { Label } from './label.js';
-import { CopiesError, LabelledDisk } from './labelled-disk.js';
+import { CopiesError } from './labelled-disk.js';
 import { COPY_BLOCK_BYTES, isLayout } from './layout.js';
 import { type LoadOptions, loadSession } from './load-session.js';
 import { recordWrittenOn } from './outdated-copy.js';
-import { unwritableWitness, Witnesses } from './witnesses.js';
-
-/** Carries the newest epoch to the next process, or to other nodes. */
-export interface EpochStore {
-  /** The epoch that another process has reached. Legs that are behind it are not trusted. */
-  readonly reached: Epoch | null;
-  keep(epoch: Epoch): void;
-  /** The newest epoch that any node has proposed. */
-  readonly proposed?: ProposedEpoch | null;
-  /** Resolves with whether the other nodes have confirmed that they know this epoch. Absent: there are none. */
-  propose?(epoch: ProposedEpoch): Promise<boolean>;
-}
-
-export interface EpochChange {
-  readonly owner?: Label['owner'];
-  readonly claim?: ClusterClaim;
-  readonly lengthSectors?: number;
-  /** Legs leave even if the witness cannot be written. */
-  readonly isForced?: boolean;
-  /** See `Label`. Default: true in a daemon, and otherwise as before. */
-  readonly guardsFirstWrites?: boolean;
-  /**
-   * The mirror may have gone on without these copies. A leg whose copy is out takes data until its table ends, so
-   * all regions that it can have data in become dirty first.
-   */
-  readonly mayBeOutdated?: boolean;
-  /** From `recordForStart`. It is stored first, because the epoch makes a leg that has left a member again. */
-  readonly record?: ImageRecord | null;
-}
+import { Witnesses } from './witnesses.js';
 
 export interface ReadLog {
   /** The newest. */
@@ -100,26 +62,24 @@ export interface FoundLog extends Pick<LogContent, 'record' | 'written'> {
  * trusted (rule: dropping a copy starts an epoch). Calls run one at a time.
  */
 export class LogCopies {
-  epochStore: EpochStore | null = null;
+  readonly known: KnownEpoch;
   readonly #access: CopiesAccess;
   #session: Session | null = null;
   #endedContent: LogContent | null = null;
-  /** The newest label seen so far. It outlives a session: no later session may begin with an older label. */
-  #known: Label | null;
-  #hasBegunEpoch = false;
   /** Whether the witness device could be read at the last probe. Null: there was none. */
   #wasWitnessThere: boolean | null = null;
-  #isWitnessToChange = false;
   readonly #queue = serialQueue();
   readonly #firstWrites: FirstWrites;
   readonly #witnesses: Witnesses;
+  readonly #changer: EpochChanger;
 
   /** `known`: a label that was seen before. Legs that are behind it are not trusted. */
   constructor(access: CopiesAccess, known: Label | null = null) {
     this.#access = access;
-    this.#known = known;
     this.#firstWrites = new FirstWrites(access);
     this.#witnesses = new Witnesses(access);
+    this.known = new KnownEpoch(access, this.#witnesses, known);
+    this.#changer = new EpochChanger(access, this.#witnesses, this.known);
   }
 
   /** As of the last read or write. Null: that has failed. */
@@ -157,12 +117,12 @@ export class LogCopies {
 
   /** As of the last read or write: the legs that have a current copy. Null: no label was read yet. */
   get members(): string[] | null {
-    return this.#known?.legs.flatMap(({ id, state }) => (state === 'member' ? id : [])) ?? null;
+    return this.known.label?.legs.flatMap(({ id, state }) => (state === 'member' ? id : [])) ?? null;
   }
 
   /** As of the last read or write: no leg is still leaving. Such a leg could start the mirror alone. */
   get isSettled(): boolean {
-    return this.#known?.legs.every(({ state }) => state !== 'leaving') === true;
+    return this.known.label?.legs.every(({ state }) => state !== 'leaving') === true;
   }
 
   /** As of the last read or write: the first of these legs has no current copy, and a complete one has. */
@@ -176,7 +136,7 @@ export class LogCopies {
   read(): Promise<ReadLog> {
     return this.#enqueue(true, async (session) => {
       const { label, content, present, repairs, isLengthAgreed } = session;
-      this.#isWitnessToChange ||= await this.#hasFileAgain(label);
+      this.#changer.isWitnessToChange ||= await this.#hasFileAgain(label);
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
       return { label, image: content.image, record: content.record, present, isSteady, isLengthAgreed };
     });
@@ -245,7 +205,7 @@ export class LogCopies {
       session.content = longer;
       session.repairs = longer.pieces;
       await repair(session);
-      await this.#change(session, { lengthSectors: layout.lengthSectors });
+      await this.#changer.run(session, { lengthSectors: layout.lengthSectors });
       await writeCopies(session, longer.recordLength(sectors));
     });
   }
@@ -262,9 +222,9 @@ export class LogCopies {
       // The table still writes such a leg, so it must not miss a first write.
       const joinsFirst = lacksTableLeg(session, image);
       if (joinsFirst) await join(session, this.#access);
-      if (this.#isInUse && !isFact && outdatesLastSource(session, image)) throw noCopy(session);
+      if (isInUse(this.#access) && !isFact && outdatesLastSource(session, image)) throw noCopy(session);
       await this.#store(session, image, runs, count, isMarked);
-      if (joinsFirst || this.#needsEpoch(session)) await this.#change(session, {});
+      if (joinsFirst || this.#needsEpoch(session)) await this.#changer.run(session, {});
     };
     // A write beside a failed leg calls back, which must not happen within the caller's step.
     return this.#enqueue(false, write, this.#session?.failed.size === 0);
@@ -297,8 +257,8 @@ export class LogCopies {
   /** No command starts a clustered mirror for all nodes, so its writer begins the epoch of a start. */
   #needsEpoch(session: Session): boolean {
     return (
-      this.#isWitnessToChange ||
-      (session.label.isClustered && !this.#hasBegunEpoch) ||
+      this.#changer.isWitnessToChange ||
+      (session.label.isClustered && !this.#changer.hasRun) ||
       !hasItsMembers(session)
     );
   }
@@ -317,11 +277,11 @@ export class LogCopies {
     const isThere = (await withDeadline(this.witnessOf({ ...label, witness: label.witnessDevice }))) != null;
     const isUsed = (this.#session?.label ?? label).witness === label.witnessDevice;
     // A witness that can be read but not written is tried once.
-    this.#isWitnessToChange = isUsed
+    this.#changer.isWitnessToChange = isUsed
       ? !isThere
-      : isThere && (this.#isWitnessToChange || this.#wasWitnessThere !== true);
+      : isThere && (this.#changer.isWitnessToChange || this.#wasWitnessThere !== true);
     this.#wasWitnessThere = isThere;
-    return this.#isWitnessToChange;
+    return this.#changer.isWitnessToChange;
   }
 
   /** Begins an epoch. Clones from before it are old copies afterwards. */
@@ -329,7 +289,7 @@ export class LogCopies {
     return this.#enqueue(false, async (session) => {
       await (change.mayBeOutdated === true ? this.#doubtData(session) : repair(session));
       if (change.record != null) await this.#storeRecord(session, change.record);
-      await this.#change(session, change);
+      await this.#changer.run(session, change);
       return session.label;
     });
   }
@@ -369,51 +329,11 @@ export class LogCopies {
   async #load(options: Pick<LoadOptions, 'seeksMembers' | 'earlier'>): Promise<Session> {
     const session = await loadSession(this.#access, {
       ...options,
-      known: this.#known,
-      requireCurrent: (label, present) => this.#requireCurrent(label, present),
+      known: this.known.label,
+      requireCurrent: (label, present) => this.known.requireCurrent(label, present),
     });
-    this.#recordEpoch(session.label);
+    this.known.keep(session.label);
     return session;
-  }
-
-  #recordEpoch(label: Label): void {
-    this.#known = label;
-    this.epochStore?.keep(label);
-  }
-
-  async #requireCurrent(label: Label, present: readonly string[]): Promise<void> {
-    const isBehind = [this.#known, this.epochStore?.reached].some(
-      (one) => one != null && !covers(label, one),
-    );
-    const needsWitness = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
-    const doubt = needsWitness ? doubtOf(label, present, await this.witnessOf(label)) : null;
-    const proposed = this.epochStore?.proposed;
-    if (isBehind || doubt === 'overtaken' || (proposed != null && hasMissed(label, present, proposed)))
-      throw new CopiesError('the legs that can be read have an outdated copy of the log');
-    const isUnknown = (this.#known ?? this.epochStore?.reached ?? null) === null;
-    const needsProof = doubt !== null && isUnknown && this.#access.isAlone?.() === true;
-    if (needsProof && !(await this.#coversAbsent(label, present)))
-      throw new CopiesError('a leg is missing or newer, and no witness shows that the others have all data');
-  }
-
-  /** A table that replaces a leg lacks that leg, and the previous table may have gone on with it alone. */
-  async #coversAbsent(label: Label, present: readonly string[]): Promise<boolean> {
-    for (const id of absentOf(label, present)) {
-      const leg = await LabelledDisk.withId(id, this.#access);
-      await leg?.disk.close();
-      if (leg === null || !covers(label, leg.label)) return false;
-    }
-    return true;
-  }
-
-  /** A command that starts a mirror has checked the witness itself, and may overrule it. */
-  get #isInUse(): boolean {
-    return this.#access.onFailed !== undefined;
-  }
-
-  /** A daemon heeds {@link isAheadOfLeg}. Log devices hold no data. */
-  get #guardsFirstWrites(): boolean {
-    return this.#isInUse && this.#access.wanted === undefined;
   }
 
   /** The label that the witness of `label` has. Null: there is none, or it cannot be read. */
@@ -471,99 +391,9 @@ export class LogCopies {
     return this.#store(session, dirty, [0, dirty.byteLength], 1, () => false);
   }
 
-  /** Makes the copies that work the members of a settled epoch. Each round that fails has one copy less. */
-  async #change(session: Session, change: EpochChange): Promise<void> {
-    await updateWanted(session, this.#access);
-    if (session.copies.length === 0) session.failed.clear();
-    await join(session, this.#access);
-    const former = absentOf(session.label, []);
-    const joiners = session.copies.filter((copy) => !former.includes(idOf(copy)));
-    for (let isSettled = false; !isSettled; ) {
-      // Joiners alone would go on without a member whose label does not list them, and may start by itself.
-      if (session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);
-      const areLegs = this.#access.wanted === undefined;
-      if (areLegs && this.#isInUse && hasOnlyStale(session)) throw noCopy(session);
-      isSettled = await this.#beginAndSettle(session, joiners, change);
-    }
-    this.#hasBegunEpoch = true;
-    for (const [leg, error] of session.failed) this.#access.onFailed?.(leg, error);
-  }
-
-  async #beginAndSettle(
-    session: Session,
-    joiners: readonly LabelledDisk[],
-    change: EpochChange,
-    mayKeep = true,
-  ): Promise<boolean> {
-    const { owner = session.label.owner, claim, isForced = false } = change;
-    const { lengthSectors = session.label.lengthSectors } = change;
-    const { guardsFirstWrites = this.#guardsFirstWrites || session.label.guardsFirstWrites === true } =
-      change;
-    const members = session.copies.map(idOf);
-    const leaves = absentOf(session.label, members).length > 0;
-    // The disks were moved, and this leg has failed before it could learn that.
-    const unmoved = session.dropped.find(
-      ({ witness }) => witness !== null && !this.#witnesses.candidates(session.label).includes(witness),
-    );
-    if (unmoved !== undefined && !isForced) throw unwritableWitness(unmoved);
-    const begin = async (witness: string | null): Promise<boolean> => {
-      // All labels of one epoch have the same length.
-      const keeps = mayKeep && lengthSectors === session.label.lengthSectors;
-      const label = {
-        ...nextEpoch(session.label, members, witness, this.#access.newTag(), keeps),
-        lengthSectors,
-        owner,
-        guardsFirstWrites,
-        ...claim,
-      };
-      session.label = label;
-      // A joiner must not know of an epoch that the others could go on without.
-      for (const isJoiner of [false, true]) {
-        const copies = session.copies.filter((copy) => joiners.includes(copy) === isJoiner);
-        if (!(await onEach(session, copies, (copy) => writeLegLabel(copy, label, this.#access.allocate))))
-          return false;
-      }
-      return true;
-    };
-    // A leg that leaves trusts the last witness that its own label names. After an unsettled change that may
-    // be any witness.
-    const { witness: known, witnessSince, settled, epoch } = session.label;
-    const witnesses = leaves ? [known] : this.#witnesses.candidates(session.label);
-    const earlier = leaves && witnessSince > settled ? this.#witnesses.candidates(session.label) : [];
-    for (const witness of [...witnesses, null]) {
-      // An epoch that is broken off would make every later one wait for this witness.
-      const hasFailedBefore = witness !== null && known === null && witnessSince > 1;
-      if (hasFailedBefore && !(await this.#witnesses.canOpen(session.label, witness))) continue;
-      if (!(await begin(witness))) return false;
-      // First, or two witnesses could each prove another leg complete.
-      for (const other of earlier.filter((one) => one !== witness))
-        if (!(await this.#witnesses.write(other, session.label)) && !isForced)
-          throw unwritableWitness({ ...session.label, witness: other });
-      if (witness === null || (await this.#witnesses.write(witness, session.label))) break;
-      if (leaves && !isForced) throw unwritableWitness(session.label);
-    }
-    if (leaves) await this.#propose(session.label);
-    if (session.label.epoch === epoch) return this.#beginAndSettle(session, joiners, change, false);
-    const label = settle(session.label);
-    session.label = label;
-    // A write that fails may have reached its disk, which would then start without the legs that have left.
-    this.#recordEpoch(label);
-    if (!(await onEach(session, session.copies, (copy) => copy.write(label)))) return false;
-    session.dropped = [];
-    // The witness stays while a leg leaves, so the next write changes it.
-    this.#isWitnessToChange &&= leaves;
-    return true;
-  }
-
-  /** A cluster's next writer may reach neither the witness nor a leg that stays. */
-  async #propose({ epoch, tags: [tag = ''] }: Label): Promise<void> {
-    if ((await this.epochStore?.propose?.({ epoch, tag })) === false)
-      throw new CopiesError('a leg has to leave, and the other nodes have not confirmed that');
-  }
-
   /** The mirror has given up the file of this machine, which may work again. */
   async #hasFileAgain(label: Label): Promise<boolean> {
     const lacksFile = label.witness === null && !label.isClustered && this.#access.wanted === undefined;
-    return lacksFile && this.#isInUse && this.#witnesses.canOpen(label, this.#access.machine);
+    return lacksFile && isInUse(this.#access) && this.#witnesses.canOpen(label, this.#access.machine);
   }
 }

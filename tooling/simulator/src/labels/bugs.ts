@@ -99,7 +99,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_000_004,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
-    find: 'this.#needsEpoch(session)) await this.#change(session, {});',
+    find: 'this.#needsEpoch(session)) await this.#changer.run(session, {});',
     replace: 'this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
   },
   {
@@ -200,7 +200,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 8_660_052,
     on: 'shared labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
-    find: 'this.copies.epochStore = store;',
+    find: 'this.copies.known.store = store;',
     replace: '',
     given: KERNEL_COPIES,
   },
@@ -382,8 +382,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
       WITHOUT_SOURCES,
     ],
     on: 'labels',
-    file: `${LABELS}/log-copies.ts`,
-    find: 'this.#isInUse && hasOnlyStale(session)',
+    file: `${LABELS}/epoch-changer.ts`,
+    find: 'isInUse(this.#access) && hasOnlyStale(session)',
     replace: 'false',
   },
   {
@@ -750,14 +750,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
 export const COPY_BUGS: readonly Mutation[] = [
   {
     name: 'a leg leaves without the witness',
-    file: `${LABELS}/log-copies.ts`,
+    file: `${LABELS}/epoch-changer.ts`,
     find: 'if (leaves && !isForced) throw unwritableWitness(session.label);',
     replace: '',
   },
   {
     name: 'a joiner may be the only member',
     seed: 2186,
-    file: `${LABELS}/log-copies.ts`,
+    file: `${LABELS}/epoch-changer.ts`,
     // Most joiners are stale, so the next line would stop them.
     find: 'session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);\n      const areLegs = ',
     replace: 'session.copies.length === 0) throw noCopy(session);\n      const areLegs = false && ',

@@ -216,7 +216,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: 'stale leg: a new witness hears of a drop before the old one',
     seed: 807_702_927,
     on: 'labels',
-    file: 'packages/legs/src/labels/log-copies.ts',
+    file: 'packages/legs/src/labels/epoch-changer.ts',
     find: 'earlier.filter((one) => one !== witness)',
     replace: '[witness ?? [], earlier].flat().filter(() => earlier.length > 0)',
   },

@@ -139,7 +139,7 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
-    ...change('legs/src/labels/log-copies.ts', 'this.#access.isAlone?.() === true', 'false'),
+    ...change('legs/src/labels/known-epoch.ts', 'this.#access.isAlone?.() === true', 'false'),
     name: 'lost state: a table goes on although the leg that it lacks is newer',
     seed: 5_307_540_111,
     on: 'labels',

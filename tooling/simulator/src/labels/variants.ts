@@ -35,8 +35,8 @@ export const ANY_WRITTEN = change(
 );
 
 export const LATE_EPOCH = [
-  change('legs/src/labels/log-copies.ts', 'have left.\n    this.#recordEpoch(label);', 'have left.'),
-  change('legs/src/labels/log-copies.ts', '&&= leaves;', '&&= leaves; this.#recordEpoch(label);'),
+  change('legs/src/labels/epoch-changer.ts', 'have left.\n    this.#known.keep(label);', 'have left.'),
+  change('legs/src/labels/epoch-changer.ts', '&&= leaves;', '&&= leaves; this.#known.keep(label);'),
 ];
 
 export const WITHOUT_SCAN = [
@@ -107,7 +107,7 @@ export const FIRST_COPY = [
 ];
 
 export const SETTLED_LATER = change(
-  'legs/src/labels/log-copies.ts',
+  'legs/src/labels/epoch-changer.ts',
   'session.label.epoch === epoch',
   'false',
 );
