@@ -592,6 +592,8 @@ const STORY_SEEDS = [
   5_607_600_342,
   // Daemons die while they write the witness's file, and then the power is cut.
   5_707_505_075,
+  // A rebuild's source is pulled while the table for its direct reads is loaded.
+  5_711_595_080,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

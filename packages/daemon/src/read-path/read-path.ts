@@ -316,6 +316,10 @@ export class ReadPath {
       });
       await this.#shell.run(resumeCommand(reads.name));
       this.#hasFailedRead = false;
+    } catch (error) {
+      // The device may still lead to the mirror, so the copier must not rely on direct reads.
+      this.#wanted = CLOSED;
+      throw error;
     } finally {
       this.#isReloading = false;
     }

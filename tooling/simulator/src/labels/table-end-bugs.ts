@@ -173,4 +173,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 5_707_505_075,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/read-path/read-path.ts', 'this.#wanted = CLOSED;', ''),
+    name: 'reads count as direct although their table was refused',
+    seed: 5_711_595_080,
+    on: 'all faults and labels',
+  },
 ];
