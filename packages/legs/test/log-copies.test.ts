@@ -147,7 +147,10 @@ it('a leg that has left records the regions that it is about to get', async () =
   const record = () => copies.recordWrittenOn(left.name, 2 * regionBytes + 1, 4 * regionBytes);
   await expect(record()).rejects.toThrow('its label cannot be read');
   found = left;
+  const check = () => copies.requireWrittenOn(left.name, 3 * regionBytes, 4 * regionBytes);
+  await expect(check()).rejects.toThrow('its copy of the log is outdated');
   await record();
+  await check();
   const alone = await newCopies(undefined, { openLegs: async () => [left] });
   await alone.read();
   expect(alone.written?.bytes[0]).toBe(0b1100);

@@ -594,6 +594,8 @@ const STORY_SEEDS = [
   5_707_505_075,
   // A rebuild's source is pulled while the table for its direct reads is loaded.
   5_711_595_080,
+  // A cluster takes a leg back that fails its copy of the log, and then works again.
+  5_912_530_021,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

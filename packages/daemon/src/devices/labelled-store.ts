@@ -221,6 +221,9 @@ class LabelledMirror implements LabelledLegs {
   readonly recordWrittenOn: LabelledLegs['recordWrittenOn'] = (leg, from, to) =>
     this.copies.recordWrittenOn(leg, from, to);
 
+  readonly requireWrittenOn: LabelledLegs['requireWrittenOn'] = (leg, from, to) =>
+    this.copies.requireWrittenOn(leg, from, to);
+
   readonly isProven: LabelledLegs['isProven'] = () => this.copies.isProven();
 
   readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);

@@ -134,6 +134,8 @@ export interface LabelledLegs {
   readRecord(): Promise<ImageRecord>;
   /** See `LogCopies.recordWrittenOn`. */
   readonly recordWrittenOn: (leg: string, from: number, to: number) => Promise<void>;
+  /** See `LogCopies.requireWrittenOn`. */
+  readonly requireWrittenOn: LabelledLegs['recordWrittenOn'];
   /** See `LogCopies.isProven`. Rejects if no copy can be read. */
   isProven(): Promise<boolean>;
   /** See `LogCopies.hasBetterFirst`. */

@@ -18,8 +18,8 @@ import type { TableFacts } from '../local-failover/table-facts.js';
 import type { LateReply } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { CopiesToStaleLegs } from '../resync/copies-to-stale-legs.js';
+import { openRecordingLegs } from '../resync/guarded-legs.js';
 import { writableLegs } from '../resync/open-legs.js';
-import { openRecordingLegs } from '../resync/recording-legs.js';
 
 const REPEAT_MS = 1000;
 

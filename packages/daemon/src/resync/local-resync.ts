@@ -31,10 +31,10 @@ import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
 import { areSourcesEqual } from './equal-sources.js';
+import { openRecordingLegs } from './guarded-legs.js';
 import type { OnDemandInit } from './on-demand-rebuild.js';
 import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
 import { RebuildGate } from './rebuild-gate.js';
-import { openRecordingLegs } from './recording-legs.js';
 import { SourceCatchUp } from './source-catch-up.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */

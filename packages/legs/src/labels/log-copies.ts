@@ -30,7 +30,7 @@ import type { Label } from './label.js';
 import { CopiesError } from './labelled-disk.js';
 import { COPY_BLOCK_BYTES, isLayout } from './layout.js';
 import { type LoadOptions, loadSession } from './load-session.js';
-import { recordWrittenOn } from './outdated-copy.js';
+import { recordWrittenOn, requireWrittenOn } from './outdated-copy.js';
 import { Witnesses } from './witnesses.js';
 
 export interface ReadLog {
@@ -182,7 +182,12 @@ export class LogCopies {
    */
   async recordWrittenOn(id: string, from: number, to: number): Promise<void> {
     if (this.members?.includes(id) !== true)
-      await this.#queue(() => recordWrittenOn(this.#access, id, from, to));
+      await this.#queue(() => recordWrittenOn(this.#access, { id, from, to }));
+  }
+
+  /** In its place in a cluster, where another node may be writing that leg's copy. */
+  requireWrittenOn(id: string, from: number, to: number): Promise<void> {
+    return requireWrittenOn(this.#access, { id, from, to });
   }
 
   /** As of the last read or write: the recorded length in sectors. Null: that has failed. */

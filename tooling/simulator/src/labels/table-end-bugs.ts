@@ -179,4 +179,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 5_711_595_080,
     on: 'all faults and labels',
   },
+  {
+    ...change('daemon/src/cluster/resync/shared-copier.ts', 'return isSuspect ?', 'return false ?'),
+    name: 'a cluster copies a region to a leg whose log does not know it',
+    seed: 5_912_530_021,
+    on: 'all faults and shared labels',
+  },
 ];

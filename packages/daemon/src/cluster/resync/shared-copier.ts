@@ -399,7 +399,10 @@ export class SharedCopier implements ServedCopier {
   async #open(): Promise<void> {
     const { coordinator, limits, host } = this.#init;
     this.#legs = 'opening';
-    const opening = TableLegs.open(() => coordinator.tablePlaces());
+    const opening = TableLegs.open(
+      () => coordinator.tablePlaces(),
+      (id, from, to) => this.#checkTarget(id, from, to),
+    );
     const [legs] = await Promise.all([
       opening.catch((error: unknown) => void this.#report.notOpened(error, false)),
       limits.readPercent(),
@@ -407,6 +410,13 @@ export class SharedCopier implements ServedCopier {
     this.#legs = legs ?? 'closed';
     if (this.#isClosed || host.replica.mirror !== 'live') this.#closeLegs();
     host.io.whenServing(() => (legs == null && !this.#isClosed ? this.#leaveToKernel() : this.#step()));
+  }
+
+  /** Rule: a leg knows where it has data. The writer reports a leg as failed that has not taken the log. */
+  #checkTarget(id: string, from: number, to: number): Promise<void> | undefined {
+    const plan = this.#plan;
+    const isSuspect = plan?.hasFailedTarget === true && plan.stale.some((leg) => leg.id === id);
+    return isSuspect ? this.#init.coordinator.devices.labelled?.requireWrittenOn(id, from, to) : undefined;
   }
 
   /** Closes the legs, because an open leg could not be removed after its table. */

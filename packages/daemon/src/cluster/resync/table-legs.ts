@@ -1,6 +1,7 @@
 import { type LegIo, openLegs } from '@dmlog/block-device/internal';
 import type { CopyLegs, Leg } from '@dmlog/legs/internal';
 import { mayWriteLegs } from '../../devices/live-mirror.js';
+import { guardedLeg } from '../../resync/guarded-legs.js';
 import { openAnyLegs, writableLegs } from '../../resync/open-legs.js';
 import type { OpenLegs } from '../../resync/running-copies.js';
 import type { TablePlace } from '../legs/own-table.js';
@@ -13,10 +14,20 @@ export class TableLegs {
   readonly #places: readonly TablePlace[];
   readonly #legs: readonly LegIo[];
 
-  /** Null: the daemon must leave these legs to the kernel. */
-  static async open(findPlaces: () => Promise<readonly TablePlace[] | null>): Promise<TableLegs | null> {
+  /**
+   * Null: the daemon must leave these legs to the kernel.
+   *
+   * @param beforeWrite as for `guardedLeg`.
+   */
+  static async open(
+    findPlaces: () => Promise<readonly TablePlace[] | null>,
+    beforeWrite: (id: string, from: number, to: number) => Promise<void> | undefined,
+  ): Promise<TableLegs | null> {
     const places = await writableLegs(findPlaces, mayWriteLegs);
-    return places === null ? null : new TableLegs(places, await openAnyLegs(openLegs, places));
+    if (places === null) return null;
+    const guarded = (leg: LegIo, at: number): LegIo =>
+      guardedLeg(leg, (from, to) => beforeWrite(places[at]?.identity ?? '', from, to));
+    return new TableLegs(places, (await openAnyLegs(openLegs, places)).map(guarded));
   }
 
   private constructor(places: readonly TablePlace[], legs: readonly LegIo[]) {
