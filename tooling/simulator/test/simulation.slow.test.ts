@@ -596,6 +596,8 @@ const STORY_SEEDS = [
   5_711_595_080,
   // A cluster takes a leg back that fails its copy of the log, and then works again.
   5_912_530_021,
+  // A daemon begins while its only peer is cut off. Then a leg dies and the peer is fenced. There is no witness.
+  6_008_660_111,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -18,7 +18,7 @@ export class LabelHost extends Host {
   readonly diskIo: DiskIo;
   /** dmlogctl, while it runs. */
   command: DaemonProcess | null = null;
-  /** In this boot. */
+  /** In this boot. A daemon that begins while its only peer is cut off counts as well. */
   wasCutOff = false;
   /** Until then no I/O of the mirror reaches a leg. */
   slowUntilMs = 0;
@@ -80,10 +80,23 @@ export class LabelHost extends Host {
     return this.random.chance(0.4) ? own() || super.step() : super.step() || own();
   }
 
+  override async startDaemon(): Promise<void> {
+    await super.startDaemon();
+    this.wasCutOff ||= this.#isSplit;
+  }
+
+  override async handOver(): Promise<void> {
+    await super.handOver();
+    this.wasCutOff ||= this.#isSplit;
+  }
+
   protected override ground(): Ground {
-    const { hosts, parameters } = this.#site;
-    const isSplit = (): boolean => hosts.length === 2 && hosts.some(({ isCutOff }) => isCutOff);
-    return { ...super.ground(), splitNodeIds: () => (isSplit() ? parameters.nodeIds : []) };
+    return { ...super.ground(), splitNodeIds: () => (this.#isSplit ? this.#site.parameters.nodeIds : []) };
+  }
+
+  get #isSplit(): boolean {
+    const { hosts } = this.#site;
+    return hosts.length === 2 && hosts.some(({ isCutOff }) => isCutOff);
   }
 
   protected override delaysTransfers(): boolean {
