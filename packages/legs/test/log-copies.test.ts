@@ -138,6 +138,20 @@ it('lets no leg leave that still trusts the file of another machine', async () =
   expect(legs.map(({ state }) => state)).toEqual(['member', 'out']);
 });
 
+it('knows the written regions during a read, and not after one that has failed', async () => {
+  const seen: (number | undefined)[] = [];
+  let disks = await Promise.all(LEGS.map((leg) => newLeg(leg)));
+  const openLegs = async (): Promise<RawDisk[]> => {
+    seen.push(copies.written?.count);
+    return disks;
+  };
+  const copies: LogCopies = await newCopies(undefined, { openLegs });
+  await writeBits(copies, 0xfe);
+  disks = [];
+  await expect(copies.read()).rejects.toThrow('no leg has a label');
+  expect([...seen, copies.written]).toEqual([undefined, 1, null]);
+});
+
 it('a leg that has left records the regions that it is about to get', async () => {
   const [stays, left] = (await Promise.all(LEGS.map((leg) => newLeg(leg)))) as [RawDisk, RawDisk];
   let found: RawDisk | null = null;

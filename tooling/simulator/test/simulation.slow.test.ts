@@ -598,6 +598,8 @@ const STORY_SEEDS = [
   5_912_530_021,
   // A daemon begins while its only peer is cut off. Then a leg dies and the peer is fenced. There is no witness.
   6_008_660_111,
+  // Restarted daemons compare their state with the log, while one of them reads that again.
+  6_108_505_018,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

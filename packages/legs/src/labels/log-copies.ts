@@ -66,6 +66,8 @@ export class LogCopies {
   readonly #access: CopiesAccess;
   #session: Session | null = null;
   #endedContent: LogContent | null = null;
+  /** The content of the session that a read has just ended, while that read is under way. */
+  #rereadContent: LogContent | undefined;
   /** Whether the witness device could be read at the last probe. Null: there was none. */
   #wasWitnessThere: boolean | null = null;
   readonly #queue = serialQueue();
@@ -84,7 +86,7 @@ export class LogCopies {
 
   /** As of the last read or write. Null: that has failed. */
   get written(): RegionBitmap | null {
-    return this.#session?.content.written ?? null;
+    return (this.#session?.content ?? this.#rereadContent)?.written ?? null;
   }
 
   /** Like {@link written}, but it outlives a failure. */
@@ -311,8 +313,13 @@ export class LogCopies {
   ): Promise<Result> {
     return this.#queue(async () => {
       const earlier = this.#session?.content;
-      if (rereads) await this.#end();
-      this.#session ??= await this.#load({ earlier });
+      this.#rereadContent = earlier;
+      try {
+        if (rereads) await this.#end();
+        this.#session ??= await this.#load({ earlier });
+      } finally {
+        this.#rereadContent = undefined;
+      }
       this.#endedContent = null;
       try {
         return await work(this.#session);

@@ -185,4 +185,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 5_912_530_021,
     on: 'all faults and shared labels',
   },
+  {
+    ...change('legs/src/labels/log-copies.ts', 'this.#rereadContent = earlier;', ''),
+    name: 'all regions become written because the log is being read again',
+    seed: 6_108_505_018,
+    on: 'shared labels',
+  },
 ];
