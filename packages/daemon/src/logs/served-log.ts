@@ -279,10 +279,11 @@ export class ServedLog implements Served, IoTable {
     return this.name.uuid;
   }
 
-  /** Whether a reload would help at once. A leg that has failed must be repaired first. */
+  /** Whether a reload would help at once. A leg that has failed must be repaired first, and so must a witness. */
   get wantsReload(): boolean {
     return (
       this.log.state === 'live' &&
+      this.#guards.retry?.isWaiting !== true &&
       (this.log.summary().needsTable === 'reconnected' ||
         this.#resync?.needsTable === true ||
         this.#guards.retry?.needsTable === true ||
@@ -618,8 +619,7 @@ export class ServedLog implements Served, IoTable {
         (this.#start ?? disk).written(errno, this.#effects);
         this.#perform(this.#effects);
         this.#mirrorLegs.written();
-        this.#guards.retry?.written(errno);
-        if (this.#guards.retry?.needsTable === true) this.#onTableNeeded(this);
+        if (this.#guards.retry?.written(errno) === true && this.wantsReload) this.#onTableNeeded(this);
         this.#imageStart?.written();
       },
     );

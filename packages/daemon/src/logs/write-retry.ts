@@ -46,9 +46,12 @@ export class WriteRetry {
     this.#hasFailed = init.hasFailed || null;
   }
 
-  written(errno: number): void {
+  /** True: the log works again, or for the first time in this process. */
+  written(errno: number): boolean {
+    const worked = this.#hasFailed === false;
     this.#hasFailed = errno !== 0;
     for (const resolve of this.#waiting.splice(0)) resolve();
+    return !worked && errno === 0;
   }
 
   /** Writes wait at the gate, or the next one will. A suspend would fail them. */
