@@ -600,6 +600,10 @@ const STORY_SEEDS = [
   6_008_660_111,
   // Restarted daemons compare their state with the log, while one of them reads that again.
   6_108_505_018,
+  // A new disk fails a flush, and is never added.
+  6_108_690_063,
+  // A lone leg's writes wait for the witness, and the daemon has lost its state.
+  6_211_505_047,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -61,10 +61,12 @@ export class LostCaches {
     );
   }
 
-  /** Says that a table has not been replaced since a loss, or is null. */
+  /** Says that a table with the disk has not been replaced since a loss, or is null. */
   get left(): string | null {
-    const disk = this.#site.ledger.lostCache;
-    return disk === null ? null : `${disk.name} has lost its cache, and a table stays`;
+    const { ledger, hosts } = this.#site;
+    const disk = ledger.lostCache;
+    const isUnused = hosts.every(({ mapper }) => mapper.table?.paths.every((path) => path.disk !== disk));
+    return disk === null || isUnused ? null : `${disk.name} has lost its cache, and a table stays`;
   }
 
   /** No further flush fails. */

@@ -191,4 +191,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 6_108_505_018,
     on: 'shared labels',
   },
+  {
+    ...change('daemon/src/logs/served-log.ts', 'this.#guards.retry?.isWaiting !== true', 'true'),
+    name: 'lost state: the reload fails writes that wait for the witness',
+    seed: 6_211_505_047,
+    on: 'all faults and labels',
+  },
 ];
