@@ -604,6 +604,8 @@ const STORY_SEEDS = [
   6_108_690_063,
   // A lone leg's writes wait for the witness, and the daemon has lost its state.
   6_211_505_047,
+  // A replaced leg dies before it has left, and the state is lost. Without a witness only a forced start helps.
+  6_311_505_034,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -1,4 +1,4 @@
-import { type Label, planLabelledStart } from '@dmlog/legs/internal';
+import { absentOf, type Label, planLabelledStart } from '@dmlog/legs/internal';
 import type { Disk } from '../dead-legs/disk.js';
 import { Ledger } from '../dead-legs/ledger.js';
 import { LARGE_HOT_BYTES } from '../dead-legs/parameters.js';
@@ -84,6 +84,14 @@ export class LabelLedger extends Ledger {
   /** No disk that lives has the last settled epoch. */
   get isLastCopyDead(): boolean {
     return this.members.every((disk) => this.#wasLeftBehind(disk));
+  }
+
+  /** A leg has died before its leaving was settled. Only a witness could show that it has not gone on alone. */
+  get isLeavingLegDead(): boolean {
+    const present = this.#subject.disks.flatMap(({ state, label }) =>
+      state === 'dead' ? [] : (label?.leg ?? []),
+    );
+    return this.members.some(({ label }) => label !== null && absentOf(label, present).length > 0);
   }
 
   /** All copies of the log call only dead legs complete. */

@@ -439,7 +439,7 @@ export class LabelWorld implements FaultSite {
       ledger.isGroupAhead ||
       this.hosts.every(isHaltedForDeadLeg) ||
       (lacksWitness && harm.needsWord && this.hosts.some(asksForReboot)) ||
-      (lacksWitness && harm.needsWord && ledger.isStateLost && lacksLocalLog(host)) ||
+      (lacksWitness && harm.needsWord && ledger.isStateLost && lacksLocalLog(host, ledger)) ||
       this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
     if (lacksSource && harm.sound.length === 0 && random.chance(0.2)) {
       this.#firstRebootStep ??= this.stepNumber;
@@ -526,8 +526,8 @@ const isHaltedForDeadLeg = ({ kernel, mapper, daemon }: LabelHost): boolean =>
   kernel.suspended &&
   mapper.table?.paths.some(({ disk }) => disk?.state === 'dead') === true;
 
-/** singled trusts no copy of the log while a leg of its table is lost, and asks for a reboot. */
-const lacksLocalLog = ({ daemon, mapper }: LabelHost): boolean =>
-  mapper.table?.paths.some(({ works, isStandIn }) => !works && !isStandIn) === true &&
+/** singled trusts no copy of the log while a leg of its table or epoch is lost, and asks for a reboot. */
+const lacksLocalLog = ({ daemon, mapper }: LabelHost, { isLeavingLegDead }: LabelLedger): boolean =>
+  (isLeavingLegDead || mapper.table?.paths.some(({ works, isStandIn }) => !works && !isStandIn) === true) &&
   daemon?.running?.status().logs.some((log) => log.cluster === undefined && log.deviceStatus === 'D') ===
     true;
