@@ -606,6 +606,8 @@ const STORY_SEEDS = [
   6_211_505_047,
   // A replaced leg dies before it has left, and the state is lost. Without a witness only a forced start helps.
   6_311_505_034,
+  // A replaced leg is to be added again before it has left.
+  6_407_505_066,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

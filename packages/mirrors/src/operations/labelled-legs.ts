@@ -175,6 +175,12 @@ async function fitLabel(
   requireFit(device, { name, lengthSectors: label.lengthSectors, sectorBytes });
   const mayBeJoining = own !== null && label.isClustered && isJoining(own, label, legs);
   if (mayBeJoining) return null;
+  // Without a witness, only its label shows that the mirror has not gone on with that leg alone.
+  if (label.legs.some(({ id, state }) => id === own?.leg && state !== 'out'))
+    throw refusal(
+      `${device.path} is still leaving ${name}: see dmlogctl status, then try again`,
+      ExitCode.NOT_DONE,
+    );
   await requireSource(mirror, legs, old, own !== null);
   return newLegLabel(label, newId(), false);
 }

@@ -197,4 +197,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 6_211_505_047,
     on: 'all faults and labels',
   },
+  {
+    ...change('mirrors/src/operations/labelled-legs.ts', "id === own?.leg && state !== 'out'", 'false'),
+    name: 'a disk is labelled anew before it has left',
+    seed: 6_407_505_066,
+    on: 'labels',
+  },
 ];
