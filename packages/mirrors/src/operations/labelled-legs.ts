@@ -10,7 +10,7 @@ import {
   withLegs,
 } from '@dmlog/device-mapper';
 import { isClustered } from '@dmlog/device-mapper/internal';
-import { covers, type Label, legBytesOf, withStaleSecond } from '@dmlog/legs/internal';
+import { absentOf, covers, type Label, legBytesOf, withStaleSecond } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes, requireLabelFit } from '../checks/new-legs.js';
@@ -176,7 +176,7 @@ async function fitLabel(
   const mayBeJoining = own !== null && label.isClustered && isJoining(own, label, legs);
   if (mayBeJoining) return null;
   // Without a witness, only its label shows that the mirror has not gone on with that leg alone.
-  if (label.legs.some(({ id, state }) => id === own?.leg && state !== 'out'))
+  if (own !== null && absentOf(label, []).includes(own.leg))
     throw refusal(
       `${device.path} is still leaving ${name}: see dmlogctl status, then try again`,
       ExitCode.NOT_DONE,

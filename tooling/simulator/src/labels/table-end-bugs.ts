@@ -198,7 +198,7 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     on: 'all faults and labels',
   },
   {
-    ...change('mirrors/src/operations/labelled-legs.ts', "id === own?.leg && state !== 'out'", 'false'),
+    ...change('mirrors/src/operations/labelled-legs.ts', 'absentOf(label, []).includes(own.leg)', 'false'),
     name: 'a disk is labelled anew before it has left',
     seed: 6_407_505_066,
     on: 'labels',
