@@ -54,6 +54,12 @@ describe('the next step', () => {
   it.each([
     ['closes a direct path', device(BOTH), CLOSED, 'suspend'],
     ['leaves an indirect path open', device(INDIRECT), CLOSED, null],
+    [
+      'closes an indirect path to a stale leg',
+      device(INDIRECT),
+      wantedPath([{ kind: 'stale' }], WRITES, []),
+      'suspend',
+    ],
     ['suspends an indirect path before it gets legs', device(INDIRECT), direct, 'suspend'],
     ['gives a suspended device its table', device(BOTH, { isSuspended: true }), direct, 'reload'],
     ['changes legs in one step', device(SWAPPED), direct, 'reload'],

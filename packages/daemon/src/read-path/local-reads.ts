@@ -46,8 +46,7 @@ export class LocalReads implements DirectReads {
     const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync, labelled } =
       this.#mirror;
     const { needsTable } = this.#log.summary();
-    // A read through the mirror would reach that leg.
-    if (facts.isFirstStale) return { kind: 'halted' };
+    if (facts.isFirstStale) return { kind: 'stale' };
     // Without failover the record does not say which legs a copy has still to reach.
     if (failover === null && !(this.#log instanceof DiskLog && isInSync))
       return unsure(
@@ -57,7 +56,7 @@ export class LocalReads implements DirectReads {
     if (this.#log instanceof DiskLog && this.#log.hasLostState) {
       const mayHaveStaleLeg = facts.hasWrongFirst || (recorded !== null && staleInTable(recorded).length > 0);
       if (labelled !== undefined && mayHaveStaleLeg)
-        return recorded === null ? { kind: 'halted' } : survivorsOf(recorded, this.#mirror.failures.unsound);
+        return recorded === null ? { kind: 'stale' } : survivorsOf(recorded, this.#mirror.failures.unsound);
       if (recorded !== null && isRebuiltFromFirst(recorded)) return verdictOf(recorded, null);
     }
     if (recorded !== null && !facts.hasWrongFirst && this.#copier?.rebuildsFromSeveral === true)

@@ -7,7 +7,7 @@ import type { ReadVerdict } from '../requests/served.js';
 
 /** The wanted state of the read path. `line` is the table of the read device. */
 export type WantedPath =
-  | { readonly path: 'closed' }
+  | { readonly path: 'closed'; readonly closesIndirect?: true }
   | { readonly path: 'indirect'; readonly line: string; readonly why: string }
   | { readonly path: 'direct'; readonly line: string; readonly legs: readonly LegPlace[] };
 
@@ -28,6 +28,7 @@ export function wantedPath(
   demoted: readonly string[],
 ): WantedPath {
   const [verdict] = verdicts;
+  if (verdict?.kind === 'stale') return { path: 'closed', closesIndirect: true };
   if (verdict === undefined || verdict.kind === 'halted' || writes?.lines.length !== 1) return CLOSED;
   const sectors = sectorsOf(writes);
   const indirect = (why: string): WantedPath => ({
@@ -96,7 +97,8 @@ export function nextStep(
 ): 'suspend' | 'reload' | null {
   const path = pathOf(reads, writes);
   if (reads === null) return null;
-  if (wanted.path === 'closed') return path === 'direct' ? 'suspend' : null;
+  if (wanted.path === 'closed')
+    return path === 'direct' || (path === 'indirect' && wanted.closesIndirect) ? 'suspend' : null;
   if (path !== 'closed' && reads.lines[0] === wanted.line && !(hasFailedRead && wanted.path === 'direct'))
     return null;
   if (path === 'direct' && mayBeHot) return 'suspend';

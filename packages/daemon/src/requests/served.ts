@@ -74,8 +74,10 @@ export type ReadVerdict =
   | { readonly kind: 'places'; readonly places: readonly number[] }
   /** Only the mirror itself knows which leg to read. */
   | { readonly kind: 'unsure'; readonly why: string }
-  /** No leg may be read: a cluster is changing the legs, or the first leg is stale. */
-  | { readonly kind: 'halted' };
+  /** No leg may be read directly: a cluster is changing the legs. */
+  | { readonly kind: 'halted' }
+  /** No leg may be read, not even through the mirror, which could choose a stale one. */
+  | { readonly kind: 'stale' };
 
 /** Blocks that `leg` cannot read, and `source` can. */
 export interface Rewrite {
