@@ -194,8 +194,12 @@ export function keepTrustedRegions(
   return reason;
 }
 
+/** The legs of the recorded table, if that was in this boot. Device numbers mean nothing in another. */
+export const tableInBoot = (record: RecordedLegs | null, boot: ImageSubject['boot']): RecordedLeg[] =>
+  record !== null && record.boot === boot ? record.devices.slice(0, record.inTable) : [];
+
 function mayHaveNewDisk(record: RecordedLegs | null, subject: ImageSubject): boolean {
-  const had = record !== null && record.boot === subject.boot ? record.devices.slice(0, record.inTable) : [];
+  const had = tableInBoot(record, subject.boot);
   return (subject.devices ?? []).some(
     ({ deviceNumber }, at) =>
       isUnproven(subject, at) && !had.some((leg) => leg.deviceNumber === deviceNumber),

@@ -37,6 +37,7 @@ export {
   keepTrustedRegions,
   legsOfTable,
   stopTrackingLegs,
+  tableInBoot,
   wholeLegs,
   withoutNosync,
 } from './image-subject.js';

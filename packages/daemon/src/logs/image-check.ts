@@ -16,6 +16,7 @@ import {
   judgeRecord,
   orderLegs,
   recordFault,
+  tableInBoot,
 } from '@dmlog/log/internal';
 import type { Legs } from '../devices/opened-store.js';
 
@@ -89,7 +90,7 @@ async function doubtIdentities(
   const isNewLog = parameters.syncMode !== 'default' || judgeHeader(readHeader(image)).kind === 'blank';
   if (isNewLog || legs.compare === undefined) return null;
   const record = readImageRecord(image);
-  const had = record?.boot === currentBoot() ? record.devices.slice(0, record.inTable) : [];
+  const had = tableInBoot(record, currentBoot());
   const real = found.filter(({ isStandIn }) => isStandIn !== true);
   const wasThere = ({ deviceNumber, sequence }: SurveyedLeg): boolean =>
     had.some((leg) => leg.deviceNumber === deviceNumber && leg.sequence === sequence);
