@@ -104,7 +104,7 @@ export {
   whyNotBehind,
 } from './labels/epochs.js';
 export { lengthenImage } from './labels/growth.js';
-export type { EpochStore } from './labels/known-epoch.js';
+export { type EpochStore, UnprovenCopiesError } from './labels/known-epoch.js';
 export {
   ID_BYTES,
   isWitness,

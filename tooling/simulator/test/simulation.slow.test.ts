@@ -608,6 +608,8 @@ const STORY_SEEDS = [
   6_311_505_034,
   // A replaced leg is to be added again before it has left.
   6_407_505_066,
+  // The state is lost before a lone leg's table has dropped the other leg, and the witness fails.
+  6_707_540_075,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -19,6 +19,7 @@ import {
   LogCopies,
   lengthenImage,
   recordForStart,
+  UnprovenCopiesError,
   whyNotBehind,
 } from '@dmlog/legs/internal';
 import { type ImageRecord, readHeader, writeImageRecord } from '@dmlog/log';
@@ -225,6 +226,10 @@ class LabelledMirror implements LabelledLegs {
     this.copies.requireWrittenOn(leg, from, to);
 
   readonly isProven: LabelledLegs['isProven'] = () => this.copies.isProven();
+
+  lacksProof(error: Error): boolean {
+    return error instanceof UnprovenCopiesError && !this.#isRemoved;
+  }
 
   readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);
 

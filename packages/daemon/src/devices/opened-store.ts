@@ -148,6 +148,8 @@ export interface LabelledLegs {
   unwritten(regionCount?: number): RegionBitmap | null;
   /** The other regions, also while the log is being read or has failed. Null: it was never read. */
   lastWritten?(regionCount: number): RegionBitmap | null;
+  /** A read has failed only for want of the witness or of a missing leg, and the mirror still has its table. */
+  lacksProof?(error: Error): boolean;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
   /** The identities of such legs, also of those that only the next table will have. */

@@ -12,7 +12,7 @@ import type { LogStandby } from '../local-failover/log-standby.js';
 import { type ServedCounters, WRITTEN_AGAIN } from '../requests/served.js';
 import { checkImage } from './image-check.js';
 import type { InterruptedFlush } from './interrupted-flush.js';
-import { LogDeviceRetry } from './log-device-retry.js';
+import { type DeviceWait, LogDeviceRetry, waitForLogDevice } from './log-device-retry.js';
 
 /**
  * `missed`: the legs could not be flushed or checked, and nothing is lost by that. `lost`: a leg may have
@@ -47,8 +47,8 @@ export interface ImageRuns {
 export interface ImageRead {
   /** The log message for a log device that cannot be read. */
   readonly cannotRead: string;
-  /** The read is repeated until it succeeds. Absent: the log gets the error. */
-  readonly waitsForDevice?: boolean;
+  /** Says when the read is repeated. Absent: the log gets the error. */
+  readonly wait?: DeviceWait | undefined;
   /** Called with the mirror before the image is read. */
   readonly onMirror?: (mirror: MapperDevice) => void;
   /** Returns the parameters of the log that the image must describe. Null: the legs are not checked. */
@@ -183,7 +183,12 @@ export class DeviceIo {
       for (let i = 0; i < found.runCount; i++) counters.bytesWritten += found.runs[2 * i + 1] as number;
       const { image, runs, runCount, marksInWrite } = found;
       if (!waitsForDevice) store.writeRuns(image, runs, runCount, end, marksInWrite);
-      else this.#retries.run((ended) => store.writeRuns(image, runs, runCount, ended, marksInWrite), end);
+      else
+        this.#retries.run(
+          waitForLogDevice(this.#init.device),
+          (ended) => store.writeRuns(image, runs, runCount, ended, marksInWrite),
+          end,
+        );
     });
   }
 
@@ -199,7 +204,7 @@ export class DeviceIo {
    */
   read(
     image: Uint8Array,
-    { cannotRead, waitsForDevice = false, onMirror, subjectOf, judge }: ImageRead,
+    { cannotRead, wait, onMirror, subjectOf, judge }: ImageRead,
     done: (errno: number, subject: ImageSubject | null) => void,
   ): void {
     this.whenServing(() => {
@@ -228,7 +233,7 @@ export class DeviceIo {
       };
       const readOnce = (ended: typeof onRead): void =>
         store.readImage(image, ended, table?.parameters?.targetSectors);
-      const read = (): void => (waitsForDevice ? this.#retries.run(readOnce, onRead) : readOnce(onRead));
+      const read = (): void => (wait ? this.#retries.run(wait, readOnce, onRead) : readOnce(onRead));
       if (onMirror === undefined || legs?.mirror === undefined) return read();
       legs.mirror((error, mirror) => {
         if (error === null && mirror !== null) onMirror(mirror);

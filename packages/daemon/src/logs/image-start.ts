@@ -9,6 +9,7 @@ import { Unanswered } from '../requests/pending-requests.js';
 import type { LocalResync } from '../resync/local-resync.js';
 import type { DeviceIo, ImageRead } from './device-io.js';
 import type { LabelledStart } from './labelled-start.js';
+import { waitForLogDevice } from './log-device-retry.js';
 import { checkReconnect } from './reconnected-table.js';
 
 interface StartingTable {
@@ -73,14 +74,14 @@ export class ImageStart {
   }
 
   read(waitsForDevice: boolean = this.#table.disk.parameters.needsLog === true): void {
-    const { disk, io, mirror, labelled, hasStateFile } = this.#table;
+    const { disk, device, io, mirror, labelled, hasStateFile } = this.#table;
     const isJudged = hasStateFile || mirror.isManaged || disk.hasLostState;
     const read: ImageRead = {
       cannotRead:
         labelled !== null
           ? 'no copy of the log can be read'
           : 'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
-      waitsForDevice,
+      wait: waitsForDevice ? waitForLogDevice(device) : labelled?.waitForProof,
       onMirror: (device) => {
         disk.setDaemonValues(firstEvents(device));
         mirror.recordOwner(device);

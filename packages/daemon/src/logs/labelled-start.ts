@@ -10,9 +10,13 @@ import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { FormerTable } from '../local-failover/table-facts.js';
 import type { Served } from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
+import type { DeviceWait } from './log-device-retry.js';
 
 /** RESUME waits for this flush, and the kernel repeats a request after 15 s. */
 const LEAVING_FLUSH_MS_MAX = 5000;
+
+const LAST_RESORT =
+  'If a leg is lost for good and there is no witness, reboot, and start the mirror with dmlogctl up --force';
 
 type Table = Served & { readonly copier: Copier | undefined };
 
@@ -45,6 +49,19 @@ export class LabelledStart {
     this.#disk = disk;
     this.#mirror = mirror;
     this.#logger = logger;
+  }
+
+  /**
+   * A lone leg's table that is in use cannot be held. Without its log it would fail writes, and all regions would
+   * count as written. So while only the proof is missing, the kernel's requests wait for the read.
+   */
+  get waitForProof(): DeviceWait | undefined {
+    if (!this.#disk.hasLostState) return undefined;
+    return {
+      isRetried: (error) => this.#isLone && this.#mirror.labelled?.lacksProof?.(error) === true,
+      began: `THE LAST LEG MAY BE OUTDATED: I/O waits until the missing leg or the witness works. ${LAST_RESORT}`,
+      ended: 'the last leg has all data, and I/O goes on',
+    };
   }
 
   /** Call it before a new table is judged. `wasBegun`: the previous daemon has planned it with several sources. */
@@ -130,9 +147,7 @@ export class LabelledStart {
   #fail(why: string, effects: Effects): void {
     const { uuid, failover } = this.#mirror;
     const next = failover === null ? `. Then: dmlogctl refresh ${uuid}` : '';
-    const lastResort = this.#disk.hasLostState
-      ? '. If a leg is lost for good and there is no witness, reboot, and start the mirror with dmlogctl up --force'
-      : '';
+    const lastResort = this.#disk.hasLostState ? `. ${LAST_RESORT}` : '';
     this.#logger.error(
       { uuid, mirror: this.#table.dmName },
       `A NEW TABLE CANNOT BEGIN: ${why}. Writes ${this.#isLone ? 'fail' : 'wait'} until a leg with all data and the witness work${next}${lastResort}`,

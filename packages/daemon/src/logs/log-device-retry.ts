@@ -3,6 +3,20 @@ import type { Logger } from '../base/logging.js';
 
 type Done = (error: Error | null) => void;
 
+/** Which failures are retried, and what the operator is told. */
+export interface DeviceWait {
+  readonly isRetried: (error: Error) => boolean;
+  readonly began: string;
+  readonly ended: string;
+}
+
+/** For a bare mirror that cannot do without its log device, `major:minor`. */
+export const waitForLogDevice = (device: string | null): DeviceWait => ({
+  isRetried: () => true,
+  began: `LOG DEVICE ${device} HAS FAILED, and its mirror needs it: I/O waits until the device works again`,
+  ended: 'the log device works again',
+});
+
 interface LogDeviceRetryInit {
   readonly uuid: string;
   /** `major:minor` of the log device. */
@@ -25,25 +39,22 @@ export class LogDeviceRetry {
     this.#init = init;
   }
 
-  /** `done` gets an error only if the log was closed. */
-  run(attempt: (done: Done) => void, done: Done): void {
+  /** `done` gets an error only if it is not retried, or if the log was closed. */
+  run(wait: DeviceWait, attempt: (done: Done) => void, done: Done): void {
     let error: Error | null = new Error('the log is closed');
-    const succeeds = async (): Promise<boolean> => {
+    const ends = async (): Promise<boolean> => {
       error = await new Promise(attempt);
-      this.#record(error);
-      return error === null;
+      this.#record(wait, error);
+      return !this.isFailing;
     };
-    void retry(succeeds, this.#init.isOpen).then(() => done(error));
+    void retry(ends, this.#init.isOpen).then(() => done(error));
   }
 
-  #record(error: Error | null): void {
+  #record({ isRetried, began, ended }: DeviceWait, error: Error | null): void {
     const { uuid, device, logger } = this.#init;
-    if (error !== null && !this.isFailing)
-      logger.error(
-        { uuid, device, err: error },
-        `LOG DEVICE ${device} HAS FAILED, and its mirror needs it: I/O waits until the device works again`,
-      );
-    else if (error === null && this.isFailing) logger.warn({ uuid, device }, 'the log device works again');
-    this.isFailing = error !== null;
+    const wasFailing = this.isFailing;
+    this.isFailing = error !== null && isRetried(error);
+    if (this.isFailing && !wasFailing) logger.error({ uuid, device, err: error }, began);
+    else if (error === null && wasFailing) logger.warn({ uuid, device }, ended);
   }
 }

@@ -350,7 +350,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get awaitsRepair(): boolean {
-    return this.#guards.awaitsRepair;
+    return this.#guards.awaitsRepair || (this.#start !== null && this.#io.awaitsDevice);
   }
 
   get failedLog(): SavedLegs['failedLog'] {

@@ -4,6 +4,9 @@ import type { Label } from './label.js';
 import { CopiesError, LabelledDisk } from './labelled-disk.js';
 import type { Witnesses } from './witnesses.js';
 
+/** The copies can be read, but nothing shows that they are current. */
+export class UnprovenCopiesError extends CopiesError {}
+
 /** Carries the newest epoch to the next process, or to other nodes. */
 export interface EpochStore {
   /** The epoch that another process has reached. Legs that are behind it are not trusted. */
@@ -51,7 +54,9 @@ export class KnownEpoch {
     const isUnknown = (this.label ?? this.store?.reached ?? null) === null;
     const needsProof = doubt !== null && isUnknown && this.#access.isAlone?.() === true;
     if (needsProof && !(await this.#coversAbsent(label, present)))
-      throw new CopiesError('a leg is missing or newer, and no witness shows that the others have all data');
+      throw new UnprovenCopiesError(
+        'a leg is missing or newer, and no witness shows that the others have all data',
+      );
   }
 
   /** A table that replaces a leg lacks that leg, and the previous table may have gone on with it alone. */

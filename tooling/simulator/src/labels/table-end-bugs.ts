@@ -203,4 +203,16 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 6_407_505_066,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/logs/image-start.ts', 'labelled?.waitForProof', 'undefined'),
+    name: 'lost state: a lone leg without proof is taken for an unreadable one',
+    seed: 6_707_540_075,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/read-path/plan.ts', ', closesIndirect: true }', ' }'),
+    name: 'reads go on through a mirror whose first leg is stale',
+    seed: 6_707_540_075,
+    on: 'labels',
+  },
 ];
