@@ -540,6 +540,17 @@ export class DiskLog extends CoreLog {
     for (let region = from; region < to; region++) if (this.clean.clear(region)) this.onDirtied(region);
   }
 
+  /** Keeps for the next process that the leg at this place of the table may have lost writes. */
+  addFailedLeg(place: number): void {
+    this.#core.doubts.addFailedLeg(place);
+    this.commit();
+  }
+
+  /** The place that {@link addFailedLeg} was given. Null: none, or several. */
+  get failedLeg(): number | null {
+    return this.#core.doubts.failedLeg;
+  }
+
   /** The kernel may have marks that this log lacks. See {@link marksUnknown}. */
   doubtMarks(): void {
     this.#core.doubts.marksUnknown = true;

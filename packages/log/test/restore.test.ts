@@ -53,6 +53,19 @@ describe('a log after the death of its daemon', () => {
     expect(host.ask(R.GET_RESYNC_WORK).first).toBe(0);
   });
 
+  it.each([
+    [[], null],
+    [[0], 0],
+    [[8, 8], 8],
+    [[0, 1, 0], null],
+  ])('after failures of the legs %j knows as the failed leg: %s', (places, known) => {
+    const host = start(DISK);
+    host.disk.setResyncState(0x1fff);
+    for (const place of places) host.disk.addFailedLeg(place);
+    expect(host.restart()).toBeNull();
+    expect([host.disk.failedLeg, host.disk.resyncState]).toEqual([known, 0x1fff]);
+  });
+
   it('acknowledges the RESUME of a reconnect and forgets nothing', () => {
     const host = resyncing();
     host.restart();

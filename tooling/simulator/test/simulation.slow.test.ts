@@ -610,6 +610,10 @@ const STORY_SEEDS = [
   6_407_505_066,
   // The state is lost before a lone leg's table has dropped the other leg, and the witness fails.
   6_707_540_075,
+  // A leg fails one flush, and the daemon dies before it has dropped that leg.
+  6_807_500_103,
+  // The same for a write of the log, with a hand-over. Later the state is lost, and that leg dies.
+  6_907_505_129,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -49,9 +49,12 @@ export class FailedLegs implements MirrorFailures {
   readonly #init: FailedLegsInit;
   #failures = NO_FAILURES;
   readonly #flushes = new Set<Promise<unknown>>();
+  /** The place of the leg that may have lost writes under an earlier daemon. */
+  readonly #inherited: number | null;
 
   constructor(init: FailedLegsInit) {
     this.#init = init;
+    this.#inherited = init.disk?.failedLeg ?? null;
     if (init.wasFoundStopped) this.awaitVerdict();
   }
 
@@ -63,7 +66,9 @@ export class FailedLegs implements MirrorFailures {
   }
 
   get unflushed(): readonly string[] {
-    return this.#failures.unflushed;
+    const { unflushed } = this.#failures;
+    const leg = this.#inherited === null ? undefined : this.#init.mirror.recorded?.devices[this.#inherited];
+    return leg?.deviceNumber == null ? unflushed : [leg.deviceNumber, ...unflushed];
   }
 
   /** The legs that cannot count as complete when the table ends. */
@@ -84,16 +89,25 @@ export class FailedLegs implements MirrorFailures {
     this.#add(deviceNumber, true);
   }
 
-  /** The log's doubt outlives this process, and the leg's name does not. So only lost writes may cause that doubt. */
+  /** The log's doubt outlives this process, and lasts until the next table. So only lost writes may cause it. */
   #add(deviceNumber: string, mayLackWrites: boolean): void {
     const { mirror, disk } = this.#init;
     // A log whose suspend found no daemon hears of the legs of the next table. Its doubt would make good legs stale.
     const table = mirror.recorded?.devices.slice(0, mirror.recorded.inTable);
     if (table?.some((leg) => leg.deviceNumber === deviceNumber) === false) return;
     this.#failures = withFailure(this.#failures, { ids: [deviceNumber], isOfReads: false }, [], null);
+    if (mayLackWrites) this.#keep(deviceNumber);
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
     if (mayLackWrites && mirror.labelled !== undefined) disk?.distrust(0, 0);
     if (!mirror.failed() && mirror.labelled !== undefined) this.#recordAsStale();
+  }
+
+  /** The next daemon would otherwise trust the first leg alone, whichever has failed. */
+  #keep(deviceNumber: string): void {
+    const { mirror, disk } = this.#init;
+    const { devices = [], inTable = 0 } = mirror.recorded ?? {};
+    const place = devices.findIndex((leg) => leg.deviceNumber === deviceNumber);
+    if (mirror.isLive && place >= 0 && place < inTable) disk?.addFailedLeg(place);
   }
 
   /** The leg cannot be read, and no repair helps. */
@@ -112,6 +126,7 @@ export class FailedLegs implements MirrorFailures {
   }
 
   addUnflushed(deviceNumbers: readonly string[]): void {
+    for (const deviceNumber of deviceNumbers) this.#keep(deviceNumber);
     this.#failures = withUnflushed(this.#failures, deviceNumbers);
     this.#init.mirror.survivors?.update();
   }

@@ -11,6 +11,9 @@ const KEPT_NO_HOT_WRITES = 256;
 const KEPT_HOT_UNCONFIRMED = 512;
 const KEPT_LEG_LEAVING = 1024;
 const KEPT_TRACKS_AGAIN = 2048;
+/** The last four bits before those of `CoreLog`: 0, a failed leg's place plus one, or {@link SEVERAL_LEGS}. */
+const KEPT_FAILED_LEG_SHIFT = 12;
+const SEVERAL_LEGS = 0xf;
 
 /** The reasons for which a disk log distrusts its marks, its log device or its legs. */
 export class Doubts {
@@ -63,6 +66,17 @@ export class Doubts {
   noHotWrites = false;
   /** {@link writesLost} was set because the outcome of hot writes is unknown, and not for a failure. */
   hotUnconfirmed = false;
+  /** As the kept flags have it. */
+  #failedLeg = 0;
+
+  /** See `DiskLog.failedLeg`. */
+  get failedLeg(): number | null {
+    return this.#failedLeg === 0 || this.#failedLeg === SEVERAL_LEGS ? null : this.#failedLeg - 1;
+  }
+
+  addFailedLeg(place: number): void {
+    this.#failedLeg = this.#failedLeg === 0 || this.failedLeg === place ? place + 1 : SEVERAL_LEGS;
+  }
 
   /** The flags as the kept record has them. */
   get keptFlags(): number {
@@ -78,7 +92,8 @@ export class Doubts {
       (this.noHotWrites ? KEPT_NO_HOT_WRITES : 0) |
       (this.hotUnconfirmed ? KEPT_HOT_UNCONFIRMED : 0) |
       (this.legLeaving ? KEPT_LEG_LEAVING : 0) |
-      (this.tracksAgain ? KEPT_TRACKS_AGAIN : 0)
+      (this.tracksAgain ? KEPT_TRACKS_AGAIN : 0) |
+      (this.#failedLeg << KEPT_FAILED_LEG_SHIFT)
     );
   }
 
@@ -99,6 +114,7 @@ export class Doubts {
     this.hotUnconfirmed = (flags & KEPT_HOT_UNCONFIRMED) !== 0;
     this.legLeaving = (flags & KEPT_LEG_LEAVING) !== 0;
     this.tracksAgain = (flags & KEPT_TRACKS_AGAIN) !== 0;
+    this.#failedLeg = (flags >>> KEPT_FAILED_LEG_SHIFT) & SEVERAL_LEGS;
     if (this.refused) this.deviceStatus = 'D';
   }
 

@@ -215,4 +215,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 6_707_540_075,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/local-failover/failed-legs.ts', 'init.disk?.failedLeg ?? null', 'null'),
+    name: 'a restarted daemon does not know which leg has failed a flush',
+    seed: 6_807_500_103,
+    on: 'labels',
+  },
 ];
