@@ -551,6 +551,19 @@ export class DiskLog extends CoreLog {
     return this.#core.doubts.failedLeg;
   }
 
+  /**
+   * The daemon has found that what looked like lost writes was a failed read. The log keeps that for the next process,
+   * until it has another doubt.
+   */
+  get isOnlyUnread(): boolean {
+    return this.#core.doubts.isOnlyUnread;
+  }
+
+  set isOnlyUnread(isIt: boolean) {
+    this.#core.doubts.isOnlyUnread = isIt;
+    this.commit();
+  }
+
   /** The kernel may have marks that this log lacks. See {@link marksUnknown}. */
   doubtMarks(): void {
     this.#core.doubts.marksUnknown = true;

@@ -66,6 +66,17 @@ describe('a log after the death of its daemon', () => {
     expect([host.disk.failedLeg, host.disk.resyncState]).toEqual([known, 0x1fff]);
   });
 
+  it('knows that only a read has failed, until it has another doubt', () => {
+    const host = start(DISK);
+    host.disk.distrust(0, 0);
+    host.disk.isOnlyUnread = true;
+    host.restart();
+    expect([host.disk.isOnlyUnread, host.disk.failedLeg]).toEqual([true, null]);
+    host.disk.distrust(0, 0);
+    host.restart();
+    expect(host.disk.isOnlyUnread).toBe(false);
+  });
+
   it('acknowledges the RESUME of a reconnect and forgets nothing', () => {
     const host = resyncing();
     host.restart();

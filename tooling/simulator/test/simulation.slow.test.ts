@@ -614,6 +614,8 @@ const STORY_SEEDS = [
   6_807_500_103,
   // The same for a write of the log, with a hand-over. Later the state is lost, and that leg dies.
   6_907_505_129,
+  // The first leg fails a read, the daemon restarts before the reload, and then loses its state.
+  7_111_520_008,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -200,7 +200,10 @@ export class FailedLegs implements MirrorFailures {
   }
 
   settleUnread(): void {
-    this.settle(this.#init.mirror.survivors?.explainByRead() === true);
+    const { mirror, disk } = this.#init;
+    const isExplained = mirror.survivors?.explainByRead() === true;
+    if (disk !== null && mirror.isLive) disk.isOnlyUnread = isExplained && this.#areAllStale;
+    this.settle(isExplained);
   }
 
   /** The record names each leg that may have lost writes, so the others stay complete. */

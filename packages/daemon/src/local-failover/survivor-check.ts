@@ -72,7 +72,7 @@ export class SurvivorCheck {
 
   constructor(init: SurvivorCheckInit) {
     this.#init = init;
-    this.#wasLossInherited = init.disk?.needsTable === 'lost-writes';
+    this.#wasLossInherited = init.disk?.needsTable === 'lost-writes' && !init.disk.isOnlyUnread;
     this.#check = new EndCheck({
       reply: init.reply,
       whenServed: init.whenServed,

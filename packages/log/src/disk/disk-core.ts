@@ -56,6 +56,7 @@ export class DiskCore {
   /** The legs may differ in every dirty region. None becomes clean before another table has copied it. */
   loseWrites(): void {
     this.doubts.writesLost = true;
+    this.doubts.isOnlyUnread = false;
     // Commit before the held regions are dropped: the next daemon would release those that it finds held.
     this.commit();
     this.lazy.removeAll();

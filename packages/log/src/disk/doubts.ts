@@ -11,8 +11,9 @@ const KEPT_NO_HOT_WRITES = 256;
 const KEPT_HOT_UNCONFIRMED = 512;
 const KEPT_LEG_LEAVING = 1024;
 const KEPT_TRACKS_AGAIN = 2048;
-/** The last four bits before those of `CoreLog`: 0, a failed leg's place plus one, or {@link SEVERAL_LEGS}. */
-const KEPT_FAILED_LEG_SHIFT = 12;
+/** The last four bits before those of `CoreLog`: 0, a failed leg's place plus one, or one of the next two values. */
+const KEPT_CAUSE_SHIFT = 12;
+const FAILED_READ = 0xe;
 const SEVERAL_LEGS = 0xf;
 
 /** The reasons for which a disk log distrusts its marks, its log device or its legs. */
@@ -66,16 +67,26 @@ export class Doubts {
   noHotWrites = false;
   /** {@link writesLost} was set because the outcome of hot writes is unknown, and not for a failure. */
   hotUnconfirmed = false;
-  /** As the kept flags have it. */
-  #failedLeg = 0;
+  /** What the daemon knows of the cause of {@link writesLost}, as the kept flags have it. */
+  #cause = 0;
 
   /** See `DiskLog.failedLeg`. */
   get failedLeg(): number | null {
-    return this.#failedLeg === 0 || this.#failedLeg === SEVERAL_LEGS ? null : this.#failedLeg - 1;
+    return this.#cause === 0 || this.#cause >= FAILED_READ ? null : this.#cause - 1;
   }
 
   addFailedLeg(place: number): void {
-    this.#failedLeg = this.#failedLeg === 0 || this.failedLeg === place ? place + 1 : SEVERAL_LEGS;
+    const isOnlyLeg = this.#cause === 0 || this.isOnlyUnread || this.failedLeg === place;
+    this.#cause = isOnlyLeg ? place + 1 : SEVERAL_LEGS;
+  }
+
+  /** See `DiskLog.isOnlyUnread`. */
+  get isOnlyUnread(): boolean {
+    return this.#cause === FAILED_READ;
+  }
+
+  set isOnlyUnread(isIt: boolean) {
+    if (this.#cause === 0 || this.isOnlyUnread) this.#cause = isIt ? FAILED_READ : 0;
   }
 
   /** The flags as the kept record has them. */
@@ -93,7 +104,7 @@ export class Doubts {
       (this.hotUnconfirmed ? KEPT_HOT_UNCONFIRMED : 0) |
       (this.legLeaving ? KEPT_LEG_LEAVING : 0) |
       (this.tracksAgain ? KEPT_TRACKS_AGAIN : 0) |
-      (this.#failedLeg << KEPT_FAILED_LEG_SHIFT)
+      (this.#cause << KEPT_CAUSE_SHIFT)
     );
   }
 
@@ -114,7 +125,7 @@ export class Doubts {
     this.hotUnconfirmed = (flags & KEPT_HOT_UNCONFIRMED) !== 0;
     this.legLeaving = (flags & KEPT_LEG_LEAVING) !== 0;
     this.tracksAgain = (flags & KEPT_TRACKS_AGAIN) !== 0;
-    this.#failedLeg = (flags >>> KEPT_FAILED_LEG_SHIFT) & SEVERAL_LEGS;
+    this.#cause = (flags >>> KEPT_CAUSE_SHIFT) & SEVERAL_LEGS;
     if (this.refused) this.deviceStatus = 'D';
   }
 

@@ -221,4 +221,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 6_807_500_103,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/local-failover/survivor-check.ts', ' && !init.disk.isOnlyUnread', ''),
+    name: 'a restarted daemon takes a failed read for lost writes',
+    seed: 7_111_520_008,
+    on: 'all faults and labels',
+  },
 ];
