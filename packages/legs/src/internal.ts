@@ -5,6 +5,7 @@ export { ClaimNote, type ClaimPeer, claimStep, NO_CLAIMS, withCopied } from './c
 export {
   type CopyLegs,
   type CopyPlan,
+  everFailedOf,
   legsForResync,
   planCopies,
   readsStaleLast,

@@ -616,6 +616,8 @@ const STORY_SEEDS = [
   6_907_505_129,
   // The first leg fails a read, the daemon restarts before the reload, and then loses its state.
   7_111_520_008,
+  // A stale leg without a current log gets another chance under a new table.
+  7_108_595_007,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -2,7 +2,7 @@
 
 import { isComplete } from '@dmlog/log/internal';
 import { dueToDrop } from '../failover/leg-changes.js';
-import type { Leg, MirrorLegs } from '../failover/legs.js';
+import { idsOf, type Leg, type MirrorLegs } from '../failover/legs.js';
 import { areReadLast } from '../read-order.js';
 import { type AheadFacts, trustedLegs } from './first-leg-writes.js';
 
@@ -44,6 +44,14 @@ export function planCopies(legs: MirrorLegs, facts: AheadFacts): CopyPlan {
     hasFailedTarget: stale.some(({ id }) => failed.includes(id)),
   };
 }
+
+/** The ids of the used legs that have failed since they were added. A report forgets a leg that gets another chance. */
+export const everFailedOf = (
+  { used }: MirrorLegs,
+  { reports }: AheadFacts,
+  before: readonly string[],
+): string[] =>
+  idsOf(used).filter((id) => before.includes(id) || reports.some(({ failed }) => failed.includes(id)));
 
 /**
  * The legs for the next copy, after those of these ids have failed a write. A complete leg may miss a copy,

@@ -227,4 +227,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 7_111_520_008,
     on: 'all faults and labels',
   },
+  {
+    ...change('legs/src/cluster/copy-plan.ts', 'before.includes(id) || ', ''),
+    name: 'a cluster takes a leg that gets another chance for a leg with the log',
+    seed: 7_108_595_007,
+    on: 'shared labels',
+  },
 ];

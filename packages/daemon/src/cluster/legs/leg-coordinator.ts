@@ -5,6 +5,7 @@ import {
   type CopyPlan,
   type Directive,
   directiveKey,
+  everFailedOf,
   idsOf,
   isCopying,
   keyOf,
@@ -66,6 +67,8 @@ export interface LegCoordinatorInit {
 export class LegCoordinator {
   /** Null while the daemon must not copy. */
   copyPlan: CopyPlan | null = null;
+  /** See `everFailedOf`. */
+  everFailed: readonly string[] = [];
   /** The group's rebuild, while this node cannot identify the legs of its labelled table, and so copies nothing. */
   heldPlan: CopyPlan | null = null;
   /** Of a labelled mirror. Its sources stay complete while this node is out of the group (rule: labels wait for fencing). */
@@ -424,6 +427,7 @@ export class LegCoordinator {
     const { controls, parameters } = this.#init.host.replica;
     const legs = facts.directive?.legs ?? null;
     const plan = legs && planCopies(legs, facts);
+    if (legs !== null) this.everFailed = everFailedOf(legs, facts, this.everFailed);
     this.copyPlan = controls.copiesByDaemon && this.followsDirective ? plan : null;
     if (facts.directive !== null && parameters.labelled === true) this.lastPlan = this.copyPlan;
     const isHeld = controls.failsFlush && parameters.labelled === true;

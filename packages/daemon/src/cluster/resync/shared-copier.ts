@@ -1,6 +1,6 @@
 import { type CopyFailure, canRead } from '@dmlog/block-device/internal';
 import type { ClusterEffects, Replica } from '@dmlog/cluster';
-import { type CopyPlan, legsForResync, readsStaleLast, suitsCopier } from '@dmlog/legs/internal';
+import { type CopyPlan, idsOf, legsForResync, readsStaleLast, suitsCopier } from '@dmlog/legs/internal';
 import type { Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../../base/logging.js';
@@ -37,6 +37,7 @@ interface SharedCopierInit {
     | 'copyPlan'
     | 'heldPlan'
     | 'lastPlan'
+    | 'everFailed'
     | 'liveLegs'
     | 'tablePlaces'
     | 'failLeg'
@@ -414,9 +415,10 @@ export class SharedCopier implements ServedCopier {
 
   /** Rule: a leg knows where it has data. The writer reports a leg as failed that has not taken the log. */
   #checkTarget(id: string, from: number, to: number): Promise<void> | undefined {
-    const plan = this.#plan;
-    const isSuspect = plan?.hasFailedTarget === true && plan.stale.some((leg) => leg.id === id);
-    return isSuspect ? this.#init.coordinator.devices.labelled?.requireWrittenOn(id, from, to) : undefined;
+    const { everFailed, devices } = this.#init.coordinator;
+    const stale = idsOf(this.#plan?.stale ?? []);
+    const isSuspect = stale.includes(id) && stale.some((one) => everFailed.includes(one));
+    return isSuspect ? devices.labelled?.requireWrittenOn(id, from, to) : undefined;
   }
 
   /** Closes the legs, because an open leg could not be removed after its table. */
