@@ -618,6 +618,8 @@ const STORY_SEEDS = [
   7_111_520_008,
   // A stale leg without a current log gets another chance under a new table.
   7_108_595_007,
+  // A node leaves while the ring forms twice. A leg is dead, and there is no witness.
+  7_112_575_010,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

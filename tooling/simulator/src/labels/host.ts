@@ -18,6 +18,8 @@ export class LabelHost extends Host {
   readonly diskIo: DiskIo;
   /** dmlogctl, while it runs. */
   command: DaemonProcess | null = null;
+  /** The last `down`. */
+  downCommand: DaemonProcess | null = null;
   /** In this boot. A daemon that begins while its only peer is cut off counts as well. */
   wasCutOff = false;
   /** Until then no I/O of the mirror reaches a leg. */
@@ -106,6 +108,11 @@ export class LabelHost extends Host {
   override get nextMs(): number {
     const wakes = this.nowMs < this.slowUntilMs ? [this.slowUntilMs] : [];
     return Math.min(super.nextMs, this.command?.nextMs ?? Number.POSITIVE_INFINITY, ...wakes);
+  }
+
+  /** The mirror is being taken down here. */
+  get isLeaving(): boolean {
+    return this.isGoing || (this.command !== null && this.command === this.downCommand);
   }
 
   /** The kernel is removing the inner devices. */

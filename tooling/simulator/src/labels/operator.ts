@@ -110,7 +110,8 @@ export class LabelOperator {
   async down(host: LabelHost): Promise<void> {
     if (host.bios.size > 0 || !this.#mayChange(host)) return;
     host.mapper.isOpen = false;
-    return this.#run(host, 'down', (dmlogctl) => dmlogctl.down());
+    await this.#run(host, 'down', (dmlogctl) => dmlogctl.down());
+    host.downCommand = host.command;
   }
 
   async refresh(host: LabelHost): Promise<void> {

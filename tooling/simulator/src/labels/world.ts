@@ -271,6 +271,8 @@ export class LabelWorld implements FaultSite {
     if (this.#links !== null) await this.#links.step();
     if (this.#hasUnfencedNode && this.random.chance(this.parameters.fenceChance)) this.#faults.fence();
     await this.#move(sleepMsMax);
+    // The others do not see such a node leave. It may have gone on in a ring that they have missed.
+    this.harm.hasLostPeers ||= this.#isRingForming && hosts.some(({ isLeaving }) => isLeaving);
     this.#lostCaches.check();
     this.exposure.check();
     const isWriter = ({ diskIo, command, isCutOff }: LabelHost) =>
