@@ -147,8 +147,9 @@ export class FailedLegs implements MirrorFailures {
   get isFlushUnrecorded(): boolean {
     const { isLive, recorded, survivors } = this.#init.mirror;
     if (this.#flushes.size > 0 || survivors?.isFlushing === true) return true;
-    const complete = (isLive && this.unflushed.length > 0 && recorded?.devices.filter(isComplete)) || [];
-    const sound = complete.filter(({ deviceNumber }) => !this.unflushed.includes(deviceNumber ?? ''));
+    const { unflushed } = this.#failures;
+    const complete = (isLive && unflushed.length > 0 && recorded?.devices.filter(isComplete)) || [];
+    const sound = complete.filter(({ deviceNumber }) => !unflushed.includes(deviceNumber ?? ''));
     return sound.length > 0 && sound.length < complete.length;
   }
 
