@@ -620,6 +620,8 @@ const STORY_SEEDS = [
   7_108_595_007,
   // A node leaves while the ring forms twice. A leg is dead, and there is no witness.
   7_112_575_010,
+  // A leg fails during a start. The witness fails too, and the table is held while the drop waits for its record.
+  7_407_401_049,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

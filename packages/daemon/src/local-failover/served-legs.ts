@@ -314,6 +314,8 @@ export class ServedLegs implements WatchedMirror {
   /** A write to the log device has ended. */
   written(): void {
     const disk = this.#disk;
+    // The log of a held table never writes again.
+    if (this.facts.isHeld) return this.#resolveRecord(false);
     if (this.#onRecorded.length === 0 || disk?.hasRecordedLegs !== true) return;
     if (!this.hasDroppedLog) return this.#resolveRecord(true);
     void this.record(disk.legs as RecordedLegs).then((isRecorded) => this.#resolveRecord(isRecorded));

@@ -233,4 +233,14 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 7_108_595_007,
     on: 'shared labels',
   },
+  {
+    ...change(
+      'daemon/src/local-failover/served-legs.ts',
+      'if (this.facts.isHeld) return this.#resolveRecord(false);',
+      '',
+    ),
+    name: 'the failover waits for ever for the record of a held table',
+    seed: 7_407_401_049,
+    on: 'labels',
+  },
 ];
