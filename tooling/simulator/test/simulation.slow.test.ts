@@ -622,6 +622,8 @@ const STORY_SEEDS = [
   7_112_575_010,
   // A leg fails during a start. The witness fails too, and the table is held while the drop waits for its record.
   7_407_401_049,
+  // A restarted node needs all legs as its proof, and only its next table has the new one.
+  7_608_505_035,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

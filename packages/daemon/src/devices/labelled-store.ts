@@ -208,10 +208,14 @@ class LabelledMirror implements LabelledLegs {
     return whyNotBehind(own as Label, other as Label);
   };
 
-  /** A scan skips disks that are in use, so it would miss a source that only the next table has. */
-  readonly findLog: LabelledLegs['findLog'] = async () => {
+  /** Lets later reads find the legs that only the next table has. A scan skips them, as they are in use. */
+  async lookAtNextTable(): Promise<void> {
     const live = legsIn(this.#lastLine).map(({ device }) => device);
     await Promise.allSettled((await this.#heldNumbers()).filter((one) => !live.includes(one)).map(this.look));
+  }
+
+  readonly findLog: LabelledLegs['findLog'] = async () => {
+    await this.lookAtNextTable();
     return this.copies.findLog();
   };
 
@@ -225,7 +229,11 @@ class LabelledMirror implements LabelledLegs {
   readonly requireWrittenOn: LabelledLegs['requireWrittenOn'] = (leg, from, to) =>
     this.copies.requireWrittenOn(leg, from, to);
 
-  readonly isProven: LabelledLegs['isProven'] = () => this.copies.isProven();
+  readonly isProven: LabelledLegs['isProven'] = async () => {
+    const isProven = await this.copies.isProven();
+    if (!isProven) await this.lookAtNextTable();
+    return isProven;
+  };
 
   lacksProof(error: Error): boolean {
     return error instanceof UnprovenCopiesError && !this.#isRemoved;
@@ -396,7 +404,10 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   const read = async (target: Uint8Array, sectors = 0): Promise<void> => {
     mirror.unnamed.clear();
     mirror.hasUnnamedLeg = false;
-    const log = await copies.read();
+    const log = await copies.read().catch(async (error: unknown) => {
+      if (error instanceof UnprovenCopiesError) await mirror.lookAtNextTable();
+      throw error;
+    });
     const { image, isSteady, label, record } = log;
     mirror.recordForStart = recordForStart(log, Math.floor(Date.now() / 1000));
     mirror.leftLegs = label.legs.flatMap(({ id, state }) => (state === 'member' ? [] : id));

@@ -243,4 +243,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 7_407_401_049,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/devices/labelled-store.ts', 'if (!isProven) await this.lookAtNextTable();', ''),
+    name: 'a node waits for a leg that its next table holds',
+    seed: 7_608_505_035,
+    on: 'shared labels',
+  },
 ];
