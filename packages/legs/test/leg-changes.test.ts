@@ -12,6 +12,7 @@ describe('failed legs', () => {
   it.each([
     ['AB', 'b', 'a', true],
     ['AB', '', 'a', false],
+    ['Ab', '', 'a', true],
     ['AB', 'ab', 'a', false],
     ['aB', 'b', 'a', false],
     ['ABC', 'b', 'a', false],

@@ -624,6 +624,8 @@ const STORY_SEEDS = [
   7_407_401_049,
   // A restarted node needs all legs as its proof, and only its next table has the new one.
   7_608_505_035,
+  // The first leg has lost its copy of the log, and then becomes the only complete leg.
+  7_708_585_005,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

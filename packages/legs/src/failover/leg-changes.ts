@@ -67,8 +67,8 @@ export const isSourceDisputed = (legs: MirrorLegs, next: MirrorLegs, reports: re
   next.used.slice(0, 1).some((source) => reports.some((report) => reachOf(report, legs, source) === false));
 
 /**
- * Whether all legs that have a copy of the log were pulled, and a complete leg was not. Nodes wait until such disks
- * are dropped, so that leg has to take a copy again.
+ * Whether each leg that has a copy of the log is stale or was pulled, and a complete leg is left. No leg can be dropped
+ * then, so that leg has to take a copy again.
  */
 export function needsLogBack(
   { used }: MirrorLegs,
@@ -78,7 +78,7 @@ export function needsLogBack(
   const pulled = reports.flatMap((report) => report.pulled ?? []);
   const staying = used.filter((leg) => isComplete(leg) && !pulled.includes(leg.id));
   const lacksLog = ({ id }: Leg): boolean => withoutLog.includes(id);
-  return pulled.length > 0 && staying.length > 0 && staying.every(lacksLog);
+  return staying.length > 0 && staying.every(lacksLog);
 }
 
 /** Some node has found that the disk with this leg's identity does not hold the mirror's data. */

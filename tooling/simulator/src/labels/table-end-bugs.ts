@@ -249,4 +249,14 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 7_608_505_035,
     on: 'shared labels',
   },
+  {
+    ...change(
+      'legs/src/failover/leg-changes.ts',
+      'return staying.length',
+      'return pulled.length > 0 && staying.length',
+    ),
+    name: "a cluster's only complete leg never gets the log back",
+    seed: 7_708_585_005,
+    on: 'shared labels',
+  },
 ];
