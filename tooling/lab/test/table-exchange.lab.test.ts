@@ -128,6 +128,12 @@ function fioResult(output: string) {
   ).jobs[0];
 }
 
+async function waitForWrites(machine: Machine, name: string, count: number): Promise<void> {
+  const stat = `/sys/dev/block/$(dmsetup info -c --noheadings -o major,minor ${name})/stat`;
+  const isDone = `read -r _ _ _ _ writes _ < ${stat}; [ $writes -ge ${count} ]`;
+  await machine.run(`for _ in $(seq 200); do if ${isDone}; then exit 0; fi; sleep 0.1; done; exit 1`);
+}
+
 /** One round on one mirror: which logs there were before, during and after, by luid. */
 async function round(machine: Machine, mirror: Mirror, action: Action, liveLuid: string): Promise<string> {
   const [during, after] = (await play(machine, mirror, action)) as [LogStatus[], LogStatus[]];
@@ -197,6 +203,8 @@ describe('tables of one uuid', () => {
       if (mirror.sectors > before) await machine.waitInSync(mirror.name);
     }
 
+    // fio verifies after each 64 writes. The rounds may end before it has done so twice.
+    for (const { name } of mirrors) await waitForWrites(machine, name, 150);
     for (const load of loads) {
       expect(load.running).toBe(true);
       load.kill('SIGINT');
