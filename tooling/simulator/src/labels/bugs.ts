@@ -105,7 +105,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     ...LONE_WITHOUT_LOG,
     name: 'a lone leg is written though its log has failed',
-    seed: 5_007_530_064,
+    seed: 7_807_530_058,
     given: [ANY_WRITTEN, ...FAILING_STAND_IN],
     on: 'labels',
   },
@@ -364,7 +364,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a written region is not on record as written',
-    seed: 7_000_001,
+    seed: 7_807_000_002,
     on: 'labels',
     file: `${LABELS}/copy-content.ts`,
     find: 'this.#due.size > 0',
