@@ -275,6 +275,20 @@ describe('an fsync that a leg fails', () => {
     poll.close();
   });
 
+  it('is certain at the first event if the kernel has asked for a second sync count', async () => {
+    const device = { name: 'm', events: 7 };
+    const watched = { isLive: true, mayKnowSync: true, hasRecounted: false, failed: () => {} };
+    const poll = new TableEvents(watched);
+    await poll.start(async () => async () => device);
+    watched.hasRecounted = true;
+    await poll.checkNow(200);
+    expect(poll.hasFailed).toBe(false);
+    device.events++;
+    await poll.checkNow(200);
+    expect(poll.hasFailed).toBe(true);
+    poll.close();
+  });
+
   it('is known to the RESUME of a reconnect that comes during the first check', async () => {
     const device = { name: 'm', events: 7 };
     const poll = new TableEvents({ isLive: true, mayKnowSync: false, failed: () => {} });

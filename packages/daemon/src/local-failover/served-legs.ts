@@ -206,6 +206,10 @@ export class ServedLegs implements WatchedMirror {
     return (this.syncCount.fullCounts > 0 || !this.#isWatched) && this.isInSync;
   }
 
+  get hasRecounted(): boolean {
+    return this.syncCount.isRepeated;
+  }
+
   hasNotSynced(): void {
     this.syncCount.wasNotFull();
   }

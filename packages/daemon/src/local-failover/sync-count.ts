@@ -66,6 +66,11 @@ export class SyncCount {
     return this.fullCounts > 1 && this.#init.letters.eventReads.lastQuietRead <= this.#readsAtFull.last;
   }
 
+  /** This daemon has sent several of {@link fullCounts}. Only an event proves that the worker has asked for them. */
+  get isRepeated(): boolean {
+    return this.fullCounts - Number(this.#init.wasFull) > 1;
+  }
+
   /** {@link hasReportedFull} is a guess about the previous daemon, or only `dmsetup status` has got that count. */
   get isGuessed(): boolean {
     return this.#init.wasFull || (this.hasReportedFull && this.fullCounts === 0);

@@ -10,6 +10,8 @@ export interface Polled {
   readonly isLive: boolean;
   /** The kernel may have received a full sync count. Until then each event is a failure. */
   readonly mayKnowSync: boolean;
+  /** The kernel's worker has asked again after a full sync count, which it does only after a failure. */
+  readonly hasRecounted?: boolean;
   failed(): void;
   /** At the first check the kernel had not raised its event for a full sync count. */
   hasNotSynced?(): void;
@@ -101,7 +103,7 @@ export class TableEvents {
       this.isQuiet = (((this.#kept?.quietEvents ?? device.events) - device.events) & 0xffff) === 0;
     }
     this.#seen = counts;
-    const isFailure = hasFailed && !this.#maySyncEventFollow;
+    const isFailure = hasFailed && (!this.#maySyncEventFollow || this.#mirror.hasRecounted === true);
     this.hasFailed ||= isFailure;
     this.isQuiet &&= !isFailure;
     this.#maySyncEventFollow &&= !hasFailed;
