@@ -23,6 +23,7 @@ export const clusterd: Program = {
       check: checkCorosync,
       nodeDevices: openNodeDevices(),
       listNodes: listCorosyncNodes,
+      joinsNodeGroup: true,
     });
     return startDaemon(config, logger, { openState: openRuntimeState, openCluster }, start);
   },

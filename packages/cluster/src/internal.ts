@@ -5,6 +5,7 @@ export { type NodeState, Presence } from './agreed/node-state.js';
 export { leasedRuns, markedRuns } from './agreed/region-runs.js';
 export { decodeSnapshot } from './agreed/snapshot.js';
 export { ImageWriter } from './image/image-writer.js';
+export { readUpNodes } from './image/up-nodes.js';
 export type { MemberCounters } from './membership/member-types.js';
 export { mergeHistories } from './membership/merge-histories.js';
 export {

@@ -78,6 +78,8 @@ export interface ImageSubject {
   readonly renewal?: ImageRenewal;
   /** The image could not be read or trusted, and may record stale legs. A founder writes it only after a read. */
   readonly keepsRecord?: boolean;
+  /** Why no clustered log may begin now, whatever its legs hold. */
+  readonly refusal?: string;
   /** Regions that hold no data. No leg lacks them, even if the image is not trusted. Absent: unknown. */
   readonly unwritten?: RegionBitmap;
   /** For a kernel that has reconnected: each region that it has marked is dirty on the image. */

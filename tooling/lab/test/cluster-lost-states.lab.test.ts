@@ -62,6 +62,49 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.powerCut());
 
+describe('a labelled mirror, while another node has corosync and no clusterd', () => {
+  const SILENT = 'node 2 may have the mirror up';
+
+  it('does not start if that node has it up', async () => {
+    const [first, second] = nodes;
+    await second.singled.stop('SIGKILL');
+    await first.ctl('down m');
+    expect(await first.ctl('up m', false)).toMatchObject({
+      code: 75,
+      stderr: expect.stringContaining(SILENT),
+    });
+    await start(second);
+    await first.ctl('up m');
+    await expectWhole(1, []);
+  });
+
+  it('holds its writes after a lost state, until that clusterd is back', async () => {
+    const [first, second] = nodes;
+    for (const node of nodes) await node.singled.stop('SIGKILL');
+    await first.machine.run('rm -r /run/dmlog/state');
+    await start(first);
+    const written = write(first, 2);
+    await expect.poll(() => refusalOf(first), SLOW).toContain(SILENT);
+    await start(second);
+    await written;
+    await expectWhole(1, [first]);
+  });
+
+  it('starts if that node took it down, or its clusterd says that it has no table', async () => {
+    const [first, second] = nodes;
+    for (const node of nodes) await node.ctl('down m');
+    await second.singled.stop();
+    await first.ctl('up m');
+    await first.ctl('down m');
+    // As after a power cut.
+    for (const leg of [disks.a, disks.b]) leg.write(MIB + 512, Buffer.from([2, 0, 0, 0]));
+    expect((await first.ctl('up m', false)).stderr).toContain(SILENT);
+    await start(second);
+    for (const node of nodes) await node.ctl('up m');
+    await expectWhole(1, []);
+  });
+});
+
 describe('a labelled mirror without a witness, after all daemons have lost their state', () => {
   it('holds a write until some node reaches all legs', async () => {
     await loseStates(nodes);
@@ -88,8 +131,13 @@ describe('a labelled mirror without a witness, after all daemons have lost their
     const [first, second] = nodes;
     for (const node of nodes) await node.singled.stop('SIGKILL');
     for (const node of nodes) await node.machine.run('rm -r /run/dmlog/state');
+    // Only so does the first node go on without knowing the second.
+    await cluster.node(2).killCorosync();
+    await expect.poll(() => cluster.node(1).ring(), SLOW).toMatchObject({ members: [1] });
+    await first.machine.run('corosync-quorumtool -e 1');
     await start(first);
     await first.singled.process.waitFor('log destroyed by the kernel', SLOW.timeout);
+    await cluster.node(2).startCorosync();
     await first.singled.stop('SIGKILL');
     for (const node of nodes) for (const leg of ['a', 'b'] as const) await node.fail(leg);
     await start(first);

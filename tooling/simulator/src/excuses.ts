@@ -45,8 +45,6 @@ const OPEN = {
   'log-fails-at-start':
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
-  'only-holder':
-    'A founder waits only 10 s for a node that has the mirror up and no daemon. So the daemon of the only such node does not stay down.',
   'failed-target':
     "In a local bare mirror, only the first leg is complete after a rebuild's target has failed. Reads fail if that leg dies too.",
   'unrecorded-legs':

@@ -30,6 +30,7 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
       ),
     check: async () => {},
     bootId: ground.bootId,
+    joinsNodeGroup: splitNodeIds !== undefined,
     dmsetup,
     ...(splitNodeIds === undefined ? {} : { listNodes: async () => splitNodeIds() }),
     ...(nodeIds === undefined ? {} : { listNodes: () => daemon.later(() => nodeIds) }),

@@ -625,7 +625,7 @@ const STORY_SEEDS = [
   // A restarted node needs all legs as its proof, and only its next table has the new one.
   7_608_505_035,
   // The first leg has lost its copy of the log, and then becomes the only complete leg.
-  7_708_585_005,
+  7_708_585_005, 8_208_593_024, 8_208_593_040, 8_208_593_119,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -89,6 +89,11 @@ export class ImageBuffer {
     this.#shadow.headerChanged(isUrgent);
   }
 
+  /** No further mark counts as durable before the block with this byte was written again. */
+  mustWriteAt(offset: number): void {
+    this.#shadow.mustWrite(Math.floor(offset / this.blockBytes));
+  }
+
   /** The last change of the header is on stable media. */
   get hasRecord(): boolean {
     return this.#hasRecord;

@@ -14,6 +14,7 @@ import type { Member } from '../membership/member.js';
 import type { ImageBuffer } from './image-buffer.js';
 import { ImageOutage, MirrorRecord } from './mirror-record.js';
 import { type KeptClears, UnwrittenClears } from './unwritten-clears.js';
+import { UpNodes } from './up-nodes.js';
 import { WrittenRegions } from './written-regions.js';
 
 export interface ImageWriterInit {
@@ -87,6 +88,7 @@ export class ImageWriter {
    */
   isAheadOfLeg = false;
   readonly everDirty = new WrittenRegions();
+  readonly upNodes = new UpNodes();
   readonly outage = new ImageOutage();
   /** The position up to which marks were reported as durable without being written. */
   #waived = 0;
@@ -305,6 +307,7 @@ export class ImageWriter {
       this.#adoptImage(member);
     }
     const { buffer } = this;
+    if (buffer !== null) this.upNodes.step(buffer, state);
     buffer?.advance(state.position);
     if (buffer !== null) this.record.step(buffer, state.clean);
     this.#write(state.position, effects);
@@ -537,6 +540,7 @@ function evaluateForFounder(
   record: MirrorRecord,
 ): ImageReadResult {
   const { regionCount, syncMode, labelled } = parameters;
+  if (subject?.refusal !== undefined) return { refusal: subject.refusal };
   if (subject?.doubt?.copies === false) {
     const refusal = `THE FIRST LEG MAY BE WITHOUT THE DATA: ${subject.doubt.reason}. Nothing is copied, as that would destroy what the other legs hold, and writes wait. Load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`;
     return { refusal };

@@ -72,6 +72,11 @@ export class Member {
     return ring.nodes.every((nodeId) => ring.hasNode(nodeId));
   }
 
+  /** This node's hello for the present members has arrived. */
+  hasHello(nodeId: number): boolean {
+    return this.#core.hellos.received.has(nodeId);
+  }
+
   /** By node: the length of its mirror, as its hello in this ring gives it. */
   get offeredSectors(): ReadonlyMap<number, number> {
     const hellos = [...this.#core.hellos.received];

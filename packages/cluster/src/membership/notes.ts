@@ -10,6 +10,7 @@ export const Topic = {
   CHECKS: 5,
   LATE_WRITE: 6,
   CLAIMS: 7,
+  KERNELS: 8,
 } as const;
 export type Topic = (typeof Topic)[keyof typeof Topic];
 
@@ -50,6 +51,11 @@ export class Notes {
       if (text !== undefined) notes.set(nodeId, text);
     }
     return notes;
+  }
+
+  /** Whether {@link received} has a note of this node. */
+  has(topic: Topic, nodeId: number): boolean {
+    return this.#received.get(nodeId)?.texts.has(topic) === true;
   }
 
   /** Payloads to send: of all notes, or of those that have changed. */

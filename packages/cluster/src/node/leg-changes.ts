@@ -13,7 +13,7 @@ interface ReplicaView extends Pick<Replica, 'mirror'> {
     'regionCount' | 'position' | 'clean' | 'inSync' | 'stale' | 'needReload' | 'nodes'
   > | null;
   readonly member: Pick<Member, 'self' | 'committed' | 'submit'> | null;
-  readonly image: Pick<ImageWriter, 'record'> | null;
+  readonly image: { readonly record: Pick<ImageWriter['record'], 'untouched'> } | null;
 }
 
 /**

@@ -8,6 +8,7 @@ import type { Logger } from '../base/logging.js';
 import { LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
 import { concurrentDmsetup } from '../devices/dmsetup.js';
 import { permitted } from '../devices/table-permits.js';
+import { isLogInUse } from '../failover/tables.js';
 import type { ClusterDaemon, ClusterService } from '../logs/cluster-service.js';
 import { Reloader } from '../logs/reloader.js';
 import { lateCounts, latePairs } from '../requests/late-values.js';
@@ -19,6 +20,7 @@ import { type NodeDevices, withLabelledLegs } from './legs/node-devices.js';
 import { OutdatedLogs } from './log-device-failover/outdated-logs.js';
 import { SharedStandby } from './log-device-failover/standby.js';
 import { ClusteredLogs } from './replicas/clustered-logs.js';
+import { NodeGroup } from './replicas/node-group.js';
 import type { ClusterParts } from './replicas/parts.js';
 
 /** How long a daemon waits for corosync before it takes over from another daemon. */
@@ -46,6 +48,11 @@ export interface ClusterAccess {
   readonly legSite?: NodeDevices;
   /** `listCorosyncNodes`. Absent: no start waits for absent nodes, and a failed log device is left to the operator. */
   readonly listNodes?: () => Promise<readonly number[]>;
+  /**
+   * Join the group of all daemons, which needs {@link nodeDevices}. Absent: a labelled mirror may start beside a node
+   * that has it up and no daemon.
+   */
+  readonly joinsNodeGroup?: boolean;
 }
 
 /** Lets a daemon serve clustered logs: its part `openCluster`. */
@@ -76,8 +83,14 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
   const devices = tendsLegs ? (nodeDevices ?? null) : null;
   const lengthOf = mirrorLengths((uuid) => sharedRecord(state, uuid, 'length'));
+  const joinGroup = lockingLibraries(access.joinGroup);
+  const nodeGroup =
+    access.joinsNodeGroup === true && nodeDevices !== undefined
+      ? new NodeGroup({ joinGroup, isInUse: (uuid) => isLogInUse(nodeDevices.ask, uuid) })
+      : null;
   const logs = new ClusteredLogs({
-    joinGroup: lockingLibraries(access.joinGroup),
+    joinGroup,
+    nodeGroup,
     bootId: access.bootId ?? readBootId().replaceAll('-', ''),
     lazyClear: daemon.lazyClear,
     allocateImage,
@@ -108,6 +121,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
         length: lengthOf(host.uuid),
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
+        awaited: () => host.kernels?.awaited ?? [],
         isReloading: () => reloader?.isReloading(host) === true,
         canCopy: () => host.table?.copier?.isAble === true,
         stopDirectReads: () => daemon.stopDirectReads(host.uuid),
@@ -124,6 +138,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   };
   const close = () => {
     reloader?.close();
+    nodeGroup?.close();
     nodeDevices?.close?.();
     joining();
   };
@@ -138,7 +153,6 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
         ? Promise.resolve()
         : access.check(uuid !== undefined && !logs.hasMirror(uuid)),
     prepare: async (uuids) => {
-      const { joinGroup } = access;
       if (joinGroup.prepare === undefined || uuids.length === 0) return;
       giveBack = joinGroup.prepare([...new Set(uuids.map(groupNameOf))]);
       for (const kind of ['core', 'disk'] as const) tryWarmUp(kind, logger);

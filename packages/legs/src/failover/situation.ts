@@ -37,8 +37,8 @@ export interface Situation {
   readonly absentReports: readonly Report[];
   /** Lost nodes that may still read a leg. */
   readonly unfenced: readonly number[];
-  /** The nodes whose daemons have left while they ended a halt. */
-  readonly absentResumers?: readonly number[];
+  /** Nodes that may have a live table, and that {@link nodes} lacks. */
+  readonly unknownNodes?: readonly number[];
   /** A region was given up since all were in sync last: kernels may have written it on the first leg alone. */
   readonly isFirstAhead: boolean;
   /** All regions are in sync. Absent: unknown. */
@@ -72,7 +72,7 @@ export function blockerOf(now: Situation, notBeforeMs: number): Directive['obsta
   if (lasting !== null) return { why: lasting, isLasting: true };
   const passing = (why: string) => ({ why, isLasting: false });
   if (now.unfenced.length > 0) return passing(`node ${now.unfenced[0]} is not fenced`);
-  const absent = now.nodes.find(({ isAbsent }) => isAbsent)?.nodeId ?? now.absentResumers?.[0];
+  const absent = now.nodes.find(({ isAbsent }) => isAbsent)?.nodeId ?? now.unknownNodes?.[0];
   if (absent !== undefined) return passing(`clusterd of node ${absent} does not take part`);
   return now.nowMs < notBeforeMs ? passing('a node did not suspend its mirror in time') : null;
 }

@@ -1,6 +1,5 @@
 /** Seeds in which the sources of a cluster's rebuild fail while a node is unfenced, or has no daemon. */
 import { rebuildTargetOf } from '../dead-legs/target-faults.js';
-import { excuse } from '../excuses.js';
 import type { LabelHost } from './host.js';
 import type { OperatorSite } from './operator.js';
 import type { LabelFault } from './parameters.js';
@@ -18,8 +17,7 @@ export function drawAbsentNodeFault(site: OperatorSite): LabelFault | null {
   if (hosts.some(isStopped) && random.chance(RETURN_CHANCE)) return 'startPeers';
   const mayStop =
     site.parameters.stopsResumers && !hosts.some(isStopped) && disks.every(({ worksForAll }) => worksForAll);
-  const isOnlyHolder = hosts.filter(({ mapper }) => mapper.isOpen).length === 1;
-  if (mayStop && hosts.some(isResuming) && !(isOnlyHolder && excuse('only-holder'))) return 'stopResumer';
+  if (mayStop && hosts.some(isResuming)) return 'stopResumer';
   if (!hosts.every(({ mapper }) => mapper.isOpen) || !random.chance(NEXT_CHANCE)) return null;
   const isRebuilding = rebuildTargetOf(site) !== null;
   if (hosts.some((host) => host.isCutOff || isStopped(host)))

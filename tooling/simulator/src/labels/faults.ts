@@ -13,6 +13,7 @@ import { delaySources, drawLostClaimFault, writerOf } from './lost-claims.js';
 import type { LabelOperator, OperatorSite } from './operator.js';
 import type { LabelFault } from './parameters.js';
 import { drawStaleLegFault, isStopped, legsListedAs } from './stale-leg-faults.js';
+import { isJoining, UnknownKernelFaults } from './unknown-kernels.js';
 
 /** The world as its faults see it. */
 export interface FaultSite extends OperatorSite {
@@ -34,6 +35,7 @@ const COLD_CHANCE = 0.05;
  */
 export class LabelFaults {
   readonly #site: FaultSite;
+  readonly #unknownKernels = new UnknownKernelFaults();
 
   constructor(site: FaultSite) {
     this.#site = site;
@@ -56,6 +58,8 @@ export class LabelFaults {
     if (atStaleLeg) return atStaleLeg;
     const atAbsentNode = parameters.rebuildsWithoutNodes && drawAbsentNodeFault(this.#site);
     if (atAbsentNode) return atAbsentNode;
+    const atKernel = parameters.forgetsKernels && this.#unknownKernels.draw(this.#site);
+    if (atKernel) return atKernel;
     if (parameters.failsLoneLegs) return drawLoneLegFault(this.#site, parameters.labelFaults);
     const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
     if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
@@ -141,6 +145,15 @@ export class LabelFaults {
         return this.#stopDaemons([host]);
       case 'stopResumer':
         return this.#stopDaemons(hosts.filter(isResuming).slice(0, 1));
+      case 'stopJoiner':
+        return this.#stopDaemons(hosts.filter(isJoining).slice(0, 1));
+      case 'loseStates':
+        return this.#restart(random.shuffled(hosts), true);
+      case 'downServed':
+        return operator.down(hosts.find((one) => !isStopped(one)) ?? host);
+      case 'crashServed':
+        for (const one of hosts) if (!isStopped(one)) this.#crash(one, 'crashes');
+        return;
       case 'startPeers':
         return this.startPeers();
       case 'failLoneLeg':
@@ -256,6 +269,8 @@ export class LabelFaults {
     const { hosts, harm } = this.#site;
     const isMinority = hosts.length > 2 && hosts.filter(({ mapper }) => mapper.exists).length === 1;
     harm.hasLostPeers ||= isMinority || open.some(({ wasCutOff }) => wasCutOff);
+    // As in `#restart`: no daemon has seen how this node ended.
+    harm.hasLostPeers ||= open.length > 0 && open.every(isStopped);
     // As in a power cut, no machine is left that has made those writes, or has seen the disk go.
     if (hasPulled && open.length === 0 && excuse('lost-cache-witness')) this.#site.ledger.powerCut();
   }

@@ -18,6 +18,7 @@ import { Random } from '../random.js';
 import { BRIEF_FAILURE_REGION_COUNT, briefFailuresOf, failsBriefly } from './brief-failures.js';
 import { failsSourcesLate, LATE_FAILURE_PARAMETERS } from './late-failures.js';
 import { LOST_CLAIM_PARAMETERS, losesClaims } from './lost-claims.js';
+import { forgetsKernels, unknownKernelsOf } from './unknown-kernels.js';
 
 const FAULTS = [
   'cutPath',
@@ -56,6 +57,10 @@ export type LabelFault =
   | 'loseStateUnderWrite'
   | 'stopDaemon'
   | 'stopResumer'
+  | 'stopJoiner'
+  | 'loseStates'
+  | 'downServed'
+  | 'crashServed'
   | 'startPeers'
   | 'crashOthers'
   | 'failLoneLeg'
@@ -92,6 +97,8 @@ export interface LabelParameters extends LegParameters {
   readonly rebuildsWithoutNodes?: boolean;
   /** The absent node loses its daemon at the end of a halt. */
   readonly stopsResumers?: boolean;
+  /** See `UnknownKernelFaults`. */
+  readonly forgetsKernels?: boolean;
   /** See `drawLateFailure`. */
   readonly failsSourcesLate?: boolean;
   /** See `drawLostClaimFault`. */
@@ -235,6 +242,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
         // Direct reads ask no daemon.
         ...(seed % 3 > 0 && { directNodeIds: [], hotNodeIds: [], waitsForHeat: false }),
       }),
+    ...(clustered && forgetsKernels(seed) && unknownKernelsOf(nodeIds)),
     ...(clustered && failsSourcesLate(seed) && LATE_FAILURE_PARAMETERS),
     ...(losesClaims(seed) && LOST_CLAIM_PARAMETERS),
     ...(losesClaims(seed) && !clustered && { directNodeIds: nodeIds }),

@@ -233,7 +233,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 108_590_093,
     on: 'shared labels',
     file: 'packages/legs/src/failover/situation.ts',
-    find: ' ?? now.absentResumers?.[0]',
+    find: ' ?? now.unknownNodes?.[0]',
     replace: '',
   },
   {

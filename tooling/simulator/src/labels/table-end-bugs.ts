@@ -259,4 +259,22 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 7_708_585_005,
     on: 'shared labels',
   },
+  {
+    ...change('daemon/src/cluster/replicas/unknown-kernels.ts', 'readUpNodes(image);', '[];'),
+    name: 'a founder waits for no node that has the mirror up',
+    seed: 8_208_593_119,
+    on: 'shared labels',
+  },
+  {
+    ...change('daemon/src/cluster/replicas/unknown-kernels.ts', '?.isInUse !== false', '?.isInUse === null'),
+    name: 'a founder forgets a node whose daemon dies while it joins',
+    seed: 8_208_593_024,
+    on: 'shared labels',
+  },
+  {
+    ...change('daemon/src/cluster/legs/follower.ts', '(awaited?.().length ?? 0) > 0', 'false'),
+    name: 'a table starts before an awaited node has checked its legs',
+    seed: 8_208_593_040,
+    on: 'shared labels',
+  },
 ];

@@ -50,6 +50,8 @@ interface FollowerInit {
   readonly stopDirectReads?: () => Promise<void>;
   /** The reports of the other nodes that a halt waits for, or only of those with marks. Absent: there are none. */
   readonly peerReports?: (haveMarks?: boolean) => readonly (Report | undefined)[];
+  /** See `UnknownKernels.awaited`. Absent: none. */
+  readonly awaited?: () => readonly number[];
   readonly logger: Logger;
 }
 
@@ -142,7 +144,8 @@ export class LegFollower {
 
   /** A node of a labelled mirror has no daemon to check its legs, and may have writes in their caches. */
   get #hasSilentWriter(): boolean {
-    const { host, peerReports } = this.#init;
+    const { host, peerReports, awaited } = this.#init;
+    if ((awaited?.().length ?? 0) > 0) return true;
     return host.replica.parameters.labelled === true && peerReports?.(true).includes(undefined) === true;
   }
 

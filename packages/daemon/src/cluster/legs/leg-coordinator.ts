@@ -50,6 +50,8 @@ export interface LegCoordinatorInit {
   /** How long a leg stays out that only some nodes reach. */
   readonly graceMs: number;
   readonly unfenced: () => readonly number[];
+  /** See `UnknownKernels.awaited`. Absent: none. */
+  readonly awaited?: () => readonly number[];
   /** Whether clusterd is reloading this table. */
   readonly isReloading: () => boolean;
   /** Whether the daemon can copy for this node's table. Absent: no. */
@@ -465,7 +467,7 @@ export class LegCoordinator {
 
   /** This node's own directive, if it is the writer. */
   #lead(): Directive | null {
-    const { host, graceMs, unfenced } = this.#init;
+    const { host, graceMs, unfenced, awaited } = this.#init;
     const { replica } = host;
     const { member, state, operational } = replica;
     const { labelled } = this.devices;
@@ -485,7 +487,7 @@ export class LegCoordinator {
       reports: this.reports,
       ownReport: this.#follower.report,
       absentReports: this.#notes.absentReports,
-      absentResumers: this.#resumers.absent,
+      unknownNodes: [...this.#resumers.absent, ...(awaited?.() ?? [])],
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
       isInSync: this.isInSync,

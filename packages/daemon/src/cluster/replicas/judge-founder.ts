@@ -10,6 +10,7 @@ import type { FenceGate } from '../fencing/gate.js';
 import type { NamedHost } from '../legs/known-device.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
+import type { UnknownKernels } from './unknown-kernels.js';
 
 /**
  * Other kernels may be at work with the recorded legs while their daemons restart or hand over. So a table
@@ -34,6 +35,7 @@ interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
   readonly standby: SharedStandby | null;
   readonly fence: FenceGate | null;
+  readonly kernels: UnknownKernels | null;
   /** Why the last read of a labelled log could not be trusted. Null: it could. */
   doubt: string | null;
   /** The verdict for which this node has begun to remove its mirror. */
@@ -42,8 +44,23 @@ interface Founder extends NamedHost {
 
 type Judge = NonNullable<ImageRead['judge']>;
 
-/** Checks the table with which this node founds the log, and finds the nodes that its resync has to wait for. */
+/** Decides whether this node may begin the log from `image`, or compare its state with it. */
 export function judgeFounder(founder: Founder, image: Uint8Array, logger: Logger): Judge | null {
+  const { replica, kernels } = founder;
+  const judge = judgeWithFencing(founder, image, logger);
+  if (kernels === null || !replica.wantsSubject) return judge;
+  return async (isRead, check) => {
+    const judgeRead = () => judge?.(isRead, check) ?? check();
+    if (!isRead) return judgeRead();
+    const [subject, refusal] = await kernels.judge(image, judgeRead);
+    if (refusal === null || subject?.doubt?.copies === false) return subject;
+    if (replica.image?.isFounding !== true) reportWait(founder, refusal, logger);
+    return { ...UNREAD, refusal };
+  };
+}
+
+/** Checks the table with which this node founds the log, and finds the nodes that its resync has to wait for. */
+function judgeWithFencing(founder: Founder, image: Uint8Array, logger: Logger): Judge | null {
   const { replica, fence } = founder;
   const judge = judgeTable(founder, image, logger);
   // Halted nodes that found a longer log know each other.
@@ -241,10 +258,13 @@ function refuseShorter(
 /** Like {@link isProven}, and tells the operator of a failure. */
 async function checkProof(founder: Founder, logger: Logger): Promise<boolean> {
   const doubt = (await isProven(founder.coordinator)) ? null : `${UNPROVEN}: ${WAYS_OUT}`;
-  if (doubt !== null && founder.doubt === null)
-    logger.error({ uuid: founder.uuid }, `I/O waits, because ${doubt}`);
-  founder.doubt = doubt;
+  if (doubt !== null) reportWait(founder, doubt, logger);
   return doubt === null;
+}
+
+function reportWait(founder: Founder, doubt: string, logger: Logger): void {
+  if (doubt !== founder.doubt) logger.error({ uuid: founder.uuid }, `I/O waits, because ${doubt}`);
+  founder.doubt = doubt;
 }
 
 /** True for bare legs, whose log device is their witness. */

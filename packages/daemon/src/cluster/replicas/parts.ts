@@ -16,11 +16,21 @@ import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
 import type { IdleKernel } from '../resync/idle-kernel.js';
 import type { SharedCopier } from '../resync/shared-copier.js';
+import type { NodeGroup } from './node-group.js';
+import type { UnknownKernels } from './unknown-kernels.js';
+
+interface CoordinatedHost extends LegHost, Omit<Reloadable, keyof LegHost> {
+  readonly fence: FenceGate | null;
+  readonly kernels: UnknownKernels | null;
+  readonly table: HostedLog | null;
+}
 
 /** The services that all replicas of a daemon share. */
 export interface ClusterParts {
   /** Joins a group of corosync, or a simulated one. */
   readonly joinGroup: JoinGroup;
+  /** Null: no founder asks other nodes, and this node answers none. */
+  readonly nodeGroup: NodeGroup | null;
   /** This boot's id, 32 hexadecimal digits. */
   readonly bootId: string;
   /** The present settings, for a new log. */
@@ -53,7 +63,7 @@ export interface ClusterParts {
   readonly fencing: Fencing | null;
   /** For a replica with a log device. Null: its legs are left to the operator. */
   readonly coordinatorOf: (
-    host: LegHost & Reloadable & { readonly fence: FenceGate | null; readonly table: HostedLog | null },
+    host: CoordinatedHost,
     logDevice: string,
     labelled?: LabelledLegs,
   ) => LegCoordinator | null;

@@ -24,6 +24,7 @@ import { HEAD_BYTES_MAX, OtherWriterCheck } from './other-writer-check.js';
 import type { ClusterParts, HostedLog } from './parts.js';
 import { interruptedFlushOf, ReplicaIo } from './replica-io.js';
 import { ReplicaWarnings } from './replica-warnings.js';
+import { UnknownKernels } from './unknown-kernels.js';
 
 /** Nonces are u32; 0 is left out. */
 const NONCE_END = 2 ** 32;
@@ -48,6 +49,8 @@ export class ReplicaHost {
   readonly connection: GroupConnection;
   /** Null: fencing is off. */
   readonly fence: FenceGate | null;
+  /** Null for a bare mirror. */
+  readonly kernels: UnknownKernels | null = null;
   /** Null: the legs are left to the operator. */
   readonly coordinator: LegCoordinator | null;
   /** Null: a failed log device is left to the operator. */
@@ -134,6 +137,13 @@ export class ReplicaHost {
     this.#otherWriter = image === null ? null : new OtherWriterCheck(parts.allocateImage, image.imageBytes);
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
     this.fence = parts.fencing?.gateOf(this) ?? null;
+    if (init.labelled !== undefined && parts.nodeGroup !== null)
+      this.kernels = new UnknownKernels({
+        host: this,
+        group: parts.nodeGroup,
+        kept: sharedRecord(parts.state, init.uuid, 'kernels'),
+        logger: parts.logger,
+      });
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
     this.claims = new CopyClaims({
       replica: this.replica,
@@ -305,6 +315,7 @@ export class ReplicaHost {
     this.#closed = true;
     this.io.close();
     this.fence?.close();
+    this.kernels?.close(isGone);
     this.coordinator?.close(isGone);
     this.standby?.close();
     if (isGone && !this.#hasSuccessor) this.#epoch?.discard();
@@ -446,6 +457,7 @@ export class ReplicaHost {
   #afterStep(): void {
     const { replica } = this;
     if (!this.#closed) {
+      this.kernels?.afterStep();
       this.fence?.afterStep();
       this.coordinator?.afterStep();
       this.standby?.afterStep();
