@@ -241,6 +241,7 @@ class Daemon implements RunningDaemon {
           traffic,
           hidesFailedLeg: parts.hidesFailedLeg ?? (hasOwnMirrors ? hidesFailedLeg : undefined),
           areReadsDirect: this.#readPaths.isDirect,
+          areReadsStopped: this.#readPaths.isStopped,
           stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),
         },
         again,

@@ -1,10 +1,18 @@
 import { type DiskLog, Effects } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
+import { pino } from 'pino';
 import { expect, it, vi } from 'vitest';
 import type { LabelledLegs } from '../src/devices/opened-store.js';
 import { TableFacts } from '../src/local-failover/table-facts.js';
 import { HeldTableQueries } from '../src/logs/held-table-queries.js';
 
+const unreadable = vi.hoisted(() => new Set<string>());
+vi.mock('@dmlog/block-device/internal', async (original) => ({
+  ...(await original<object>()),
+  canRead: async (deviceNumber: string) => !unreadable.has(deviceNumber),
+}));
+
+const logger = pino({ enabled: false });
 const LEGS = ['dead', 'complete', 'stale'].map((name) => ({
   name,
   identity: name,
@@ -13,6 +21,8 @@ const LEGS = ['dead', 'complete', 'stale'].map((name) => ({
   staleSince: name === 'stale' ? 1 : null,
 }));
 const QUERY = { type: RequestType.IN_SYNC, seq: 1, region: () => 0 } as unknown as FrameView;
+
+const fill = (target: Uint8Array, leg: string): void => void target.fill(Number(leg === 'stale'));
 
 /** A kernel that is being suspended asks about its writes, and no longer for resync work. */
 function openGate(facts: TableFacts): void {
@@ -53,6 +63,7 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
     hasFailover: true,
     reply: () => {},
     whenServed: (run) => run(),
+    logger,
     copies: {
       replyValue: (_seq, _port, value) => {
         events.push(value === 1 ? 'yes' : 'no');
@@ -61,7 +72,7 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
       openLegs: async (places) =>
         places.map((place) => ({
           place,
-          read: () => use(place.name),
+          read: (target) => use(place.name).then(() => fill(target, place.name)),
           write: () => use(place.name).then(() => void events.push(`write ${place.name}`)),
           close: async () => {},
         })),
@@ -108,6 +119,7 @@ it('a held table without its log keeps reads waiting, also during a suspend', as
     } as unknown as LabelledLegs,
     reply: () => answered('waits'),
     whenServed: (run) => run(),
+    logger,
     copies: { replyValue: () => answered('passes') },
   });
   const readAfter = (type: number): Promise<string> =>
@@ -143,6 +155,7 @@ it.each([
         findLog: async () => ({ record, written: null, sources: LEGS.slice(0, 2) }),
         findSources: async () => LEGS.slice(0, 2),
       } as unknown as LabelledLegs,
+      logger,
       reply: () => resolve('waits'),
       whenServed: (run) => run(),
       copies: {
@@ -150,7 +163,7 @@ it.each([
         openLegs: async (places) =>
           places.map((place) => ({
             place,
-            read: async () => {},
+            read: async (target) => fill(target, place.name),
             write: () => Promise.reject(new Error('EIO')),
             close: async () => {},
           })),
@@ -159,4 +172,56 @@ it.each([
     queries.takes(QUERY, 0);
   });
   expect(await answered).toBe(answer);
+});
+
+it.each([
+  ['waits while that leg can be read', {}, 'waits'],
+  ['goes on if that leg has the same data', { isEqual: true }, 'yes'],
+  ['goes on if that leg is dead', { isDead: true }, 'yes'],
+  ['goes on if no read is in the mirror', { areReadsStopped: true }, 'yes'],
+])('a query about a region that a stale first leg cannot get %s', async (_, given, answer) => {
+  const { isEqual, isDead, areReadsStopped = false } = given as Record<string, boolean | undefined>;
+  const legs = LEGS.slice(1).reverse();
+  const facts = new TableFacts(null);
+  facts.recordWrongFirst({
+    reason: '',
+    copies: false,
+    rightFirst: 1,
+    areOthersComplete: true,
+    absent: { devices: [], boot: null },
+  });
+  unreadable.clear();
+  if (isDead) unreadable.add('stale');
+  const error = vi.spyOn(logger, 'error').mockClear();
+  const answered = new Promise<string>((resolve) => {
+    const queries = new HeldTableQueries({
+      ...{ uuid: 'm', legs: null, memory: null, probe: undefined, facts, hasFailover: true },
+      disk: { regionCount: 1, parameters: { regionSizeSectors: 8, targetSectors: 8 } } as DiskLog,
+      labelled: {
+        survey: async () => legs,
+        readRecord: async () => ({ devices: legs }),
+        unwritten: () => null,
+        look: async () => ({ identity: null }),
+        findLog: async () => ({ record: { devices: legs }, written: null, sources: legs.slice(1) }),
+        findSources: async () => legs.slice(1),
+      } as unknown as LabelledLegs,
+      logger,
+      reply: () => resolve('waits'),
+      whenServed: (run) => run(),
+      copies: {
+        replyValue: (_seq, _port, value) => resolve(value === 1 ? 'yes' : 'no'),
+        areReadsStopped: () => areReadsStopped,
+        openLegs: async (places) =>
+          places.map((place) => ({
+            place,
+            read: async (target) => fill(target, isEqual ? 'complete' : place.name),
+            write: () => Promise.reject(new Error('EROFS')),
+            close: async () => {},
+          })),
+      },
+    });
+    queries.takes(QUERY, 0);
+  });
+  expect(await answered).toBe(answer);
+  expect(error).toHaveBeenCalledTimes(Number(answer === 'waits'));
 });

@@ -9,6 +9,7 @@ import {
   readImageRecord,
 } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
 import type { ImageStore, LabelledLegs, Legs } from '../devices/opened-store.js';
 import { readStoredRecord } from '../devices/stored-record.js';
 import { findLegHealth } from '../failover/tables.js';
@@ -36,7 +37,8 @@ interface HeldTable {
   readonly hasFailover: boolean;
   /** Absent: the legs' letters cannot be read. */
   readonly probe: SurvivorProbe | undefined;
-  readonly copies: Pick<CopierParts, 'replyValue' | 'openLegs'>;
+  readonly copies: Pick<CopierParts, 'replyValue' | 'openLegs' | 'areReadsStopped'>;
+  readonly logger: Logger;
   /** Runs `run` now, or after a hand-over that fails. */
   readonly whenServed: (run: () => void) => void;
 }
@@ -95,7 +97,8 @@ export class HeldTableQueries {
   async #callsInSync(region: number): Promise<boolean | null> {
     const { facts, legs, disk } = this.#table;
     this.#copies ??= this.#openCopies();
-    const [, ...others] = await this.#copies.copy(region);
+    const [first, ...others] = await this.#copies.copy(region);
+    if (first !== true && (await this.#readsStaleFirst(region, this.#copies))) return null;
     if (!facts.mayReadStale || (others.length > 0 && !others.includes(false))) return true;
     if (!others.includes(true) && facts.hasGate) return false;
     this.#seen = await this.#readLetters().catch(() => this.#seen);
@@ -113,6 +116,26 @@ export class HeldTableQueries {
     if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
     const current = await this.#copyFromAnySource(region, this.#copies);
     return current && this.#readsCurrentLeg(current.slice(1));
+  }
+
+  /**
+   * After either answer the kernel reads the first leg, until that leg has failed one of its requests. So reads that
+   * are in the mirror already wait while the leg lacks the region and can be read.
+   */
+  async #readsStaleFirst(region: number, copies: CopiesToStaleLegs): Promise<boolean> {
+    const { uuid, facts, labelled, copies: parts, logger } = this.#table;
+    if (!facts.isFirstStale || labelled === undefined || parts.areReadsStopped?.(uuid) === true) return false;
+    if ((await this.#copyFromAnySource(region, copies))?.[0] === true) return false;
+    this.#seen = await this.#readLetters().catch(() => this.#seen);
+    const [leg] = (await labelled.survey().catch(() => null)) ?? [];
+    if (leg === undefined || (this.#seen[0]?.health ?? 'A') !== 'A') return false;
+    const isRead = await this.#isReadable(leg, region);
+    if (isRead && !this.isWaiting)
+      logger.error(
+        { uuid },
+        `I/O waits, because the stale leg ${leg.name} cannot get its data: repair or unplug it`,
+      );
+    return isRead;
   }
 
   /** A held write keeps its "yes", and the kernel then reads that region without asking (rule: no read beside an uncopied write). */
@@ -144,14 +167,17 @@ export class HeldTableQueries {
    * only if it was complete when the table was loaded, and the table has taken no write since.
    */
   async #readsDeadLeg(region: number, others: readonly boolean[]): Promise<boolean> {
-    const { labelled, disk } = this.#table;
+    const { labelled } = this.#table;
     const place = legReadNext(this.#seen);
     const hasLater = others.some((isCurrent, at) => isCurrent && at + 1 < place);
     const leg = hasLater ? (await labelled?.survey().catch(() => null))?.[place] : undefined;
-    if (leg === undefined) return false;
-    const sectors = [0, leg.offsetSectors + region * disk.parameters.regionSizeSectors];
-    const reads = sectors.map((sector) => canRead(leg.deviceNumber, sector).catch(() => false));
-    return !(await Promise.all(reads)).includes(true);
+    return leg !== undefined && !(await this.#isReadable(leg, region));
+  }
+
+  async #isReadable({ deviceNumber, offsetSectors }: SurveyedLeg, region: number): Promise<boolean> {
+    const sectors = [0, offsetSectors + region * this.#table.disk.parameters.regionSizeSectors];
+    const reads = sectors.map((sector) => canRead(deviceNumber, sector).catch(() => false));
+    return (await Promise.all(reads)).includes(true);
   }
 
   /**

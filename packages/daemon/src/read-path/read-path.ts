@@ -98,6 +98,11 @@ export class ReadPath {
     return this.#path === 'direct' && this.#wanted.path === 'direct' && !this.#isReloading;
   }
 
+  /** No read is under way, and new ones wait. */
+  get isStopped(): boolean {
+    return this.#path === 'closed' && !this.#isReloading && this.#wanted.path === 'closed';
+  }
+
   get status(): ReadsStatus {
     const wanted = this.#wanted;
     const path = this.#isReloading ? 'changing' : this.#path;

@@ -58,6 +58,8 @@ export class ReadPaths {
 
   readonly isDirect = (uuid: string): boolean => this.#paths.get(uuid)?.isDirect === true;
 
+  readonly isStopped = (uuid: string): boolean => this.#paths.get(uuid)?.isStopped === true;
+
   /** See {@link ReadPath.checkHotWrites}. */
   async checkHotWrites(uuid: string): Promise<void> {
     await this.#pathOf(uuid)?.checkHotWrites();

@@ -42,6 +42,8 @@ export interface CopierParts {
   readonly hidesFailedLeg?: ((uuid: string) => Promise<boolean>) | undefined;
   /** Whether no read of the mirror with this log goes through its table now. */
   readonly areReadsDirect: (uuid: string) => boolean;
+  /** Whether all reads of that mirror wait above its table. Absent: no. */
+  readonly areReadsStopped?: (uuid: string) => boolean;
   /** Resolves when no read of that mirror reaches a leg directly. */
   readonly stopDirectReads: (uuid: string) => Promise<void>;
 }

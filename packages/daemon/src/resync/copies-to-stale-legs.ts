@@ -75,7 +75,7 @@ export class CopiesToStaleLegs {
       current[at] = isSource;
       if (opened === undefined) continue;
       if (isSource) sources.push(opened);
-      else stale.set(legs.unwritten === undefined ? this.#withoutEqualWrites(opened) : opened, at);
+      else stale.set(this.#withoutEqualWrites(opened), at);
     }
     this.#buffer ??= this.#newBuffer();
     const job = { sources, buffer: this.#buffer, isAborted: () => false, onRewritten: () => {} };
@@ -88,7 +88,7 @@ export class CopiesToStaleLegs {
     return current;
   }
 
-  /** The image of a held table is not trusted, so only the leg shows what it lacks. A write would fill a thin disk. */
+  /** Only the leg shows what it lacks. A write would fill a thin disk, and fail on a disk that has become read-only. */
   #withoutEqualWrites(leg: LegIo): LegIo {
     return {
       place: leg.place,
