@@ -93,8 +93,7 @@ export class FailedLegs implements MirrorFailures {
   #add(deviceNumber: string, mayLackWrites: boolean): void {
     const { mirror, disk } = this.#init;
     // A log whose suspend found no daemon hears of the legs of the next table. Its doubt would make good legs stale.
-    const table = mirror.recorded?.devices.slice(0, mirror.recorded.inTable);
-    if (table?.some((leg) => leg.deviceNumber === deviceNumber) === false) return;
+    if (this.#placeOf(deviceNumber) === -1) return;
     this.#failures = withFailure(this.#failures, { ids: [deviceNumber], isOfReads: false }, [], null);
     if (mayLackWrites) this.#keep(deviceNumber);
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
@@ -105,9 +104,14 @@ export class FailedLegs implements MirrorFailures {
   /** The next daemon would otherwise trust the first leg alone, whichever has failed. */
   #keep(deviceNumber: string): void {
     const { mirror, disk } = this.#init;
-    const { devices = [], inTable = 0 } = mirror.recorded ?? {};
-    const place = devices.findIndex((leg) => leg.deviceNumber === deviceNumber);
-    if (mirror.isLive && place >= 0 && place < inTable) disk?.addFailedLeg(place);
+    const place = this.#placeOf(deviceNumber) ?? -1;
+    if (mirror.isLive && place >= 0) disk?.addFailedLeg(place);
+  }
+
+  /** −1: the table lacks the leg. Undefined: there is no record. */
+  #placeOf(deviceNumber: string): number | undefined {
+    const { recorded } = this.#init.mirror;
+    return recorded?.devices.slice(0, recorded.inTable).findIndex((leg) => leg.deviceNumber === deviceNumber);
   }
 
   /** The leg cannot be read, and no repair helps. */

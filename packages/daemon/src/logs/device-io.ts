@@ -98,6 +98,8 @@ export interface DeviceIoInit {
  */
 export class DeviceIo {
   readonly #init: DeviceIoInit;
+  /** Null: a failed write is not retried. */
+  readonly #deviceWait: DeviceWait | null;
   /** The work that has become due since {@link pause}. Null: not paused. */
   #due: (() => void)[] | null = null;
   #writes = 0;
@@ -115,6 +117,7 @@ export class DeviceIo {
 
   constructor(init: DeviceIoInit) {
     this.#init = init;
+    this.#deviceWait = init.waitsForDevice === true ? waitForLogDevice(init.device) : null;
   }
 
   get isWriting(): boolean {
@@ -164,7 +167,7 @@ export class DeviceIo {
   write(find: () => ImageRuns | null, done: (errno: number) => void): void {
     this.whenServing(() => {
       this.#writes++;
-      const { standby = null, waitsForDevice = false } = this.#init;
+      const { standby = null } = this.#init;
       const end = (error: Error | null, isSettled = standby === null): void => {
         if (!isSettled && (error !== null || standby?.isRenewing))
           return void standby?.settle(error).then((left) => end(left, true));
@@ -182,10 +185,10 @@ export class DeviceIo {
       counters.writes++;
       for (let i = 0; i < found.runCount; i++) counters.bytesWritten += found.runs[2 * i + 1] as number;
       const { image, runs, runCount, marksInWrite } = found;
-      if (!waitsForDevice) store.writeRuns(image, runs, runCount, end, marksInWrite);
+      if (this.#deviceWait === null) store.writeRuns(image, runs, runCount, end, marksInWrite);
       else
         this.#retries.run(
-          waitForLogDevice(this.#init.device),
+          this.#deviceWait,
           (ended) => store.writeRuns(image, runs, runCount, ended, marksInWrite),
           end,
         );

@@ -120,7 +120,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
-    ...change('daemon/src/local-failover/failed-legs.ts', '=== false) return;', '=== null) return;'),
+    ...change('daemon/src/local-failover/failed-legs.ts', '=== -1) return;', '=== null) return;'),
     name: 'a log that has missed its suspend doubts its legs for a leg of the next table',
     seed: 2_011_510_223,
     on: 'all faults and labels',
