@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, disk, type Machine } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
-import { DATA_AT, duringReload, LabelledRig } from './labelled-rig.js';
+import { beforeDmsetup, DATA_AT, duringReload, LabelledRig } from './labelled-rig.js';
 import { Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -108,6 +108,23 @@ describe('the source of a copy in a labelled mirror', () => {
     const haveBlock = () => [disks.a, disks.b].map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK));
     await expect.poll(haveBlock, SLOW).toEqual([true, true]);
     await cluster.powerCut();
+  });
+
+  it('is no leg that was dropped while a stopped command kept the lock, and then put it first', async () => {
+    const { rig, machine, legs } = await boot(['a', 'b'], 'leave');
+    await beforeDmsetup('*load*', machine, 'refresh m', async () => {
+      await rig.kill('a');
+      await machine.run(`${WRITE} conv=fsync`, { timeoutMs: SLOW.timeout });
+      await rig.heal('a');
+    });
+    const read = await machine.run('dd if=/dev/mapper/m bs=4k count=1 iflag=direct', {
+      timeoutMs: SLOW.timeout,
+    });
+    expect(read.stdout).toBe(BLOCK.toString());
+    expect(rig.daemon.process.output()).toContain('has to be the first leg');
+    await rig.becomes('complete', 'complete');
+    expect(legs.map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK))).toEqual([true, true]);
+    await machine.powerCut();
   });
 
   it('is either of the two legs that are left of three', async () => {
