@@ -6,12 +6,6 @@ import type { LabelledLegs } from '../src/devices/opened-store.js';
 import { TableFacts } from '../src/local-failover/table-facts.js';
 import { HeldTableQueries } from '../src/logs/held-table-queries.js';
 
-const unreadable = vi.hoisted(() => new Set<string>());
-vi.mock('@dmlog/block-device/internal', async (original) => ({
-  ...(await original<object>()),
-  canRead: async (deviceNumber: string) => !unreadable.has(deviceNumber),
-}));
-
 const logger = pino({ enabled: false });
 const LEGS = ['dead', 'complete', 'stale'].map((name) => ({
   name,
@@ -190,8 +184,6 @@ it.each([
     areOthersComplete: true,
     absent: { devices: [], boot: null },
   });
-  unreadable.clear();
-  if (isDead) unreadable.add('stale');
   const error = vi.spyOn(logger, 'error').mockClear();
   const answered = new Promise<string>((resolve) => {
     const queries = new HeldTableQueries({
@@ -205,6 +197,7 @@ it.each([
         findLog: async () => ({ record: { devices: legs }, written: null, sources: legs.slice(1) }),
         findSources: async () => legs.slice(1),
       } as unknown as LabelledLegs,
+      canRead: async (deviceNumber) => !isDead || deviceNumber !== 'stale',
       logger,
       reply: () => resolve('waits'),
       whenServed: (run) => run(),

@@ -38,6 +38,8 @@ interface HeldTable {
   /** Absent: the legs' letters cannot be read. */
   readonly probe: SurvivorProbe | undefined;
   readonly copies: Pick<CopierParts, 'replyValue' | 'openLegs' | 'areReadsStopped'>;
+  /** Absent: the real disks are read. */
+  readonly canRead?: typeof canRead;
   readonly logger: Logger;
   /** Runs `run` now, or after a hand-over that fails. */
   readonly whenServed: (run: () => void) => void;
@@ -176,7 +178,9 @@ export class HeldTableQueries {
 
   async #isReadable({ deviceNumber, offsetSectors }: SurveyedLeg, region: number): Promise<boolean> {
     const sectors = [0, offsetSectors + region * this.#table.disk.parameters.regionSizeSectors];
-    const reads = sectors.map((sector) => canRead(deviceNumber, sector).catch(() => false));
+    const reads = sectors.map((sector) =>
+      (this.#table.canRead ?? canRead)(deviceNumber, sector).catch(() => false),
+    );
     return (await Promise.all(reads)).includes(true);
   }
 
