@@ -58,7 +58,7 @@ export const witnessFileOf = (mirror: string): string => `${WITNESS_DIRECTORY}/$
 /** It is written in place, so a full file system does not keep a leg from being dropped. */
 async function openWitnessFile(mirror: string): Promise<RawDisk> {
   const path = witnessFileOf(mirror);
-  const file = await open(path, SYNCED).catch(() => makeOrRead(path));
+  const file = await openWhole(path).catch(() => makeOrRead(path));
   const whole = (count: number, bytes: Uint8Array): void => {
     if (count !== bytes.byteLength) throw new Error(`${path} took ${count} of ${bytes.byteLength} bytes`);
   };
@@ -71,19 +71,39 @@ async function openWitnessFile(mirror: string): Promise<RawDisk> {
   };
 }
 
+async function openWhole(path: string): Promise<FileHandle> {
+  const file = await open(path, SYNCED);
+  const stats = await file.stat().catch(() => null);
+  if (stats !== null && stats.size >= WITNESS_FILE_BYTES) return file;
+  await file.close();
+  throw new Error(`${path} is unfinished`);
+}
+
+/**
+ * The file gets its size only once its name survives a power cut, so the next process finishes the work of a killed
+ * one. The zeros are appended, because another process may have written a label meanwhile.
+ */
 async function makeOrRead(path: string): Promise<FileHandle> {
   try {
     await mkdir(WITNESS_DIRECTORY, { recursive: true });
-    const made = await open(path, 'wx', 0o600);
-    await made.writeFile(new Uint8Array(WITNESS_FILE_BYTES)).finally(() => made.close());
-    for (const changed of [path, WITNESS_DIRECTORY, dirname(WITNESS_DIRECTORY)]) {
-      const handle = await open(changed, 'r');
-      await handle.sync().finally(() => handle.close());
+    const made = await open(path, 'a', 0o600);
+    try {
+      await syncPath(WITNESS_DIRECTORY);
+      await syncPath(dirname(WITNESS_DIRECTORY));
+      await made.writeFile(new Uint8Array(Math.max(0, WITNESS_FILE_BYTES - (await made.stat()).size)));
+    } finally {
+      await made.close();
     }
+    await syncPath(path);
     return await open(path, SYNCED);
   } catch {
     return open(path, 'r');
   }
+}
+
+async function syncPath(path: string): Promise<void> {
+  const handle = await open(path, 'r');
+  await handle.sync().finally(() => handle.close());
 }
 
 export interface AccessedDevices {

@@ -67,14 +67,15 @@ export function open(path: string, flags: string | number): Promise<object> {
   return whileItWorks(() => {
     // A process ends only after its system call.
     if (file.syncer?.dead === true) file.sync();
-    if (flags === 'wx' && (file.isReadOnly || file.size !== null)) throw FAILURE;
-    if (flags === 'wx') file.size = 0;
+    if (flags === 'a' && file.isReadOnly) throw FAILURE;
+    if (flags === 'a') file.size ??= 0;
     if (file.size === null) throw NO_ENTRY;
     return {
       read: (target: Uint8Array, _offset: number, _length: number, at: number) =>
         whileItWorks(() => read(target, at)),
       write: (source: Uint8Array, _offset: number, _length: number, at: number) => writeAt(source, at),
-      writeFile: (source: Uint8Array) => whileItWorks(() => write(source, 0)),
+      writeFile: (source: Uint8Array) => whileItWorks(() => write(source, file.size ?? 0)),
+      stat: async () => ({ size: file.size ?? 0 }),
       sync,
       datasync: sync,
       close: async () => {},
