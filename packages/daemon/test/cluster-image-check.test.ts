@@ -133,7 +133,8 @@ describe('a clustered log that is resumed', () => {
 
 describe('a clustered log that is founded by a reconnect', () => {
   it.each([
-    ['its own legs', ['aa', 'bb'], ['aa', 'bb'], REGIONS],
+    // The count is one short until the reload.
+    ['its own legs', ['aa', 'bb'], ['aa', 'bb'], REGIONS - 1],
     ['another second leg', ['aa', 'bb'], ['aa', 'cc'], 0],
     ['nameless legs that differ', [null, null], [null, null], 0],
   ])('with %s', async (_, before, now, inSync) => {

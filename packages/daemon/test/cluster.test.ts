@@ -251,7 +251,9 @@ describe.each(KINDS)('%s on two nodes', (kind, of, text) => {
     await expectOk(again, of, RequestType.RESUME);
     // Answered at once: what its kernel asks before the group knows of it is asked again (EAGAIN).
     await becomes(async () => errnoOf(await ask(again, of, RequestType.GET_SYNC_COUNT)), 0);
-    expect(await inSync(again, of)).toBe(REGIONS);
+    expect(clusterOf(again, of)).toMatchObject({ staleCount: 0, givenUpCount: 0 });
+    // After a lost state, the count of a disk log is one short until the reload.
+    expect(await inSync(again, of)).toBe(kind === 'clustered-disk' ? REGIONS - 1 : REGIONS);
     expect(await isClean(again, of, 4)).toBe(0);
     await becomes(async () => clusterOf(other, of).members[0]?.presence, 'live');
     await write(again, of, 4);

@@ -105,6 +105,22 @@ describe('a labelled mirror, while another node has corosync and no clusterd', (
   });
 });
 
+describe('a labelled mirror that a node took down while the other had no clusterd', () => {
+  it('forgets that node, and becomes clean', async () => {
+    const [first, second] = nodes;
+    const log = async () => ((await first.singled.status()) as DaemonStatus).logs[0];
+    await write(second, 2);
+    await first.singled.stop('SIGKILL');
+    await second.ctl('down m');
+    await start(first);
+    await first.singled.process.waitFor('node 2 no longer has the mirror', SLOW.timeout);
+    await write(first, 2);
+    await expect.poll(log, SLOW).toMatchObject({ dirtyCount: 0, cluster: { members: [{ nodeId: 1 }] } });
+    await second.ctl('up m');
+    await expectWhole(1, []);
+  });
+});
+
 describe('a labelled mirror without a witness, after all daemons have lost their state', () => {
   it('holds a write until some node reaches all legs', async () => {
     await loseStates(nodes);

@@ -133,6 +133,16 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
     expect(rig.lostWrites(mirror)).toEqual([]);
   });
 
+  it('compares the legs if that node has removed the mirror without its daemon', async () => {
+    await loseUnheard(375);
+    await rig.machine(2).run('dmsetup remove --force --noudevsync m; rm -r /run/dmlog/state');
+    await rig.startDaemon(2);
+    await expectCopied(1, [1]);
+    await rig.machine(2).run('dmsetup remove_all');
+    await mirror.create(rig.machine(2));
+    await rig.settled([1, 2], mirror);
+  });
+
   it('compares the legs if the only node that knew of the failure dies', async () => {
     await loseUnheard(400);
     await cluster.node(2).kill();

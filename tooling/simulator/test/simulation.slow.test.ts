@@ -625,7 +625,15 @@ const STORY_SEEDS = [
   // A restarted node needs all legs as its proof, and only its next table has the new one.
   7_608_505_035,
   // The first leg has lost its copy of the log, and then becomes the only complete leg.
-  7_708_585_005, 8_208_593_024, 8_208_593_040, 8_208_593_119,
+  7_708_585_005,
+  // A node has the mirror up and no daemon, while the others found the log anew.
+  8_208_593_024, 8_208_593_040, 8_208_593_119,
+  // `up` is killed while it makes the witness's file. The power is cut later, and a leg is missing.
+  8_507_000_200, 8_507_520_065,
+  // A leg fails an fsync, and that node's daemon then loses its state during the halt.
+  8_512_500_014,
+  // Two nodes take the mirror down while the third is out of the group.
+  8_512_504_007,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -1,5 +1,5 @@
 import type { GroupMember } from '../group/contract.js';
-import { BOOT_ID_WORDS, bootIdText, type Entry, EntryType, forRuns } from './entries.js';
+import { BOOT_ID_WORDS, bootIdText, DEPARTED, type Entry, EntryType, forRuns } from './entries.js';
 import { type NodeState, Presence } from './node-state.js';
 import type { ReplicatedState } from './state.js';
 
@@ -59,6 +59,10 @@ function applyEntry(state: ReplicatedState, sender: GroupMember, type: EntryType
     }
     case EntryType.WROTE_LATE:
       return state.watcher.wroteLate();
+    case DEPARTED:
+      if (state.nodes.get(words[0] as number)?.presence === Presence.ABSENT)
+        state.nodeLeft(words[0] as number);
+      return;
     case EntryType.FOUND_DIRTY:
       forRuns(words, (region) => state.foundDirty(region));
       return state.broughtAll();

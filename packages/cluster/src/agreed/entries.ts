@@ -76,6 +76,12 @@ export const EntryType = {
 } as const;
 export type EntryType = (typeof EntryType)[keyof typeof EntryType];
 
+/**
+ * (node id): that absent node has no table any more. Older daemons cannot decode it: see `Member.removeAbsent`.
+ * It is not in {@link EntryType}, because released programs may rely on that union.
+ */
+export const DEPARTED = 20 as EntryType;
+
 export interface Entry {
   readonly type: EntryType;
   readonly words: Uint32Array;
@@ -161,6 +167,7 @@ function isValid(type: number, words: Uint32Array, regionCount: number): boolean
       return words.length === BOOT_ID_WORDS;
     case EntryType.SUSPENDED:
     case EntryType.RECONNECTED:
+    case DEPARTED:
       return words.length === 1;
     case EntryType.BROUGHT_MARKS:
     case EntryType.BROUGHT_DOUBTS:

@@ -1,5 +1,5 @@
 import { applyEntries } from '../agreed/apply.js';
-import { decodeEntries, type Entry, EntryType } from '../agreed/entries.js';
+import { DEPARTED, decodeEntries, type Entry, EntryType } from '../agreed/entries.js';
 import { Presence } from '../agreed/node-state.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember, LeftMember } from '../group/contract.js';
@@ -78,6 +78,8 @@ export class Changes {
           core.offerSnapshots();
         }
       } else if (type === EntryType.MARK && !own && this.#mustAcknowledge(nodeId)) {
+        core.isAckPending = true;
+      } else if (type === DEPARTED) {
         core.isAckPending = true;
       } else if (type === EntryType.TRANSFER_WRITER || (type === EntryType.REQUEST_ACKS && !own)) {
         // A new writer changes which member acknowledges marks, so those just before the transfer might get

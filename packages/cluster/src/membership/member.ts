@@ -1,5 +1,5 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import type { Entry } from '../agreed/entries.js';
+import { DEPARTED, type Entry, encodeEntries, entry } from '../agreed/entries.js';
 import { Presence } from '../agreed/node-state.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import {
@@ -26,6 +26,7 @@ import {
   sameRing,
   Unreadable,
 } from './messages.js';
+import { Topic } from './notes.js';
 
 /**
  * One member of a replicated log, as a pure state machine: events of the group in, messages out. It keeps the
@@ -64,6 +65,19 @@ export class Member {
   /** The nodes of the ring, in the group or not. */
   get ringNodes(): readonly number[] {
     return this.#core.ring.nodes;
+  }
+
+  /** The list is replaced at each change. */
+  get members(): readonly GroupMember[] {
+    return this.#core.ring.members;
+  }
+
+  /** The nodes whose kernels the state counts with, and that have no daemon in the group. */
+  get absentNodes(): number[] {
+    const { state, ring } = this.#core;
+    return [...(state?.nodes.values() ?? [])].flatMap(({ nodeId, presence }) =>
+      presence === Presence.ABSENT && !ring.hasNode(nodeId) ? nodeId : [],
+    );
   }
 
   /** Each node of the ring has a daemon in the group. */
@@ -169,6 +183,18 @@ export class Member {
    */
   submit(entries: readonly Entry[]): number {
     return this.#core.submit(entries);
+  }
+
+  /**
+   * Tells the group that an absent node has no table any more. False: this member is not the donor, or some member
+   * may be too old. The message is sent only once, and precedes the snapshot of each later joiner.
+   */
+  removeAbsent(nodeId: number): boolean {
+    const core = this.#core;
+    const canAllApply = this.members.every((one) => core.notes.has(Topic.DEPARTURES, one.nodeId));
+    if (!this.operational || !core.isDonor() || !canAllApply) return false;
+    core.emit(MessageKind.ENTRIES, encodeEntries([entry(DEPARTED, [nodeId])]));
+    return true;
   }
 
   /** Messages to send, oldest first. The caller must not change them. */

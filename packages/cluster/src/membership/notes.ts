@@ -11,6 +11,8 @@ export const Topic = {
   LATE_WRITE: 6,
   CLAIMS: 7,
   KERNELS: 8,
+  /** Empty. The sender can apply the entry DEPARTED. */
+  DEPARTURES: 9,
 } as const;
 export type Topic = (typeof Topic)[keyof typeof Topic];
 

@@ -8,7 +8,7 @@ import type { Logger } from '../base/logging.js';
 import { LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
 import { concurrentDmsetup } from '../devices/dmsetup.js';
 import { permitted } from '../devices/table-permits.js';
-import { isLogInUse } from '../failover/tables.js';
+import { deviceOf } from '../failover/tables.js';
 import type { ClusterDaemon, ClusterService } from '../logs/cluster-service.js';
 import { Reloader } from '../logs/reloader.js';
 import { lateCounts, latePairs } from '../requests/late-values.js';
@@ -86,7 +86,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   const joinGroup = lockingLibraries(access.joinGroup);
   const nodeGroup =
     access.joinsNodeGroup === true && nodeDevices !== undefined
-      ? new NodeGroup({ joinGroup, isInUse: (uuid) => isLogInUse(nodeDevices.ask, uuid) })
+      ? new NodeGroup({ joinGroup, deviceOf: (uuid) => deviceOf(nodeDevices.ask, uuid) })
       : null;
   const logs = new ClusteredLogs({
     joinGroup,

@@ -24,12 +24,6 @@ export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice |
   return device === undefined ? null : readDevice(run, device.name, device.lines);
 }
 
-/** Whether the kernel has a table with this log that is not suspended. */
-export async function isLogInUse(run: Dmsetup, uuid: string): Promise<boolean> {
-  const device = await deviceOf(run, uuid);
-  return device !== null && device.state !== 'busy';
-}
-
 /**
  * Whether a process is resuming another table of this log. Until the live table is suspended, dmsetup shows the next
  * one nowhere, and a reload would undo it.

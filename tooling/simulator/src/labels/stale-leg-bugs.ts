@@ -253,7 +253,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     replace: 'false',
   },
   {
-    ...change('daemon/src/cluster/replicas/replica-host.ts', '() => this.#marksUnknown', '() => false'),
+    ...change('daemon/src/cluster/replicas/replica-host.ts', '() => this.hasLostState', '() => false'),
     name: 'uncopied write: a region is copied under a write whose claim was lost',
     seed: 108_595_034,
     on: 'shared labels',

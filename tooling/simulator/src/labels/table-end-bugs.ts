@@ -268,13 +268,37 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
   {
     ...change('daemon/src/cluster/replicas/unknown-kernels.ts', '?.isInUse !== false', '?.isInUse === null'),
     name: 'a founder forgets a node whose daemon dies while it joins',
-    seed: 8_208_593_024,
+    seed: 8_208_593_040,
     on: 'shared labels',
   },
   {
     ...change('daemon/src/cluster/legs/follower.ts', '(awaited?.().length ?? 0) > 0', 'false'),
     name: 'a table starts before an awaited node has checked its legs',
     seed: 8_208_593_040,
+    on: 'shared labels',
+  },
+  {
+    ...change('mirrors/src/labels/disks.ts', ' && stats.size >= WITNESS_FILE_BYTES', ''),
+    name: "a killed command leaves the witness's file without a durable name",
+    seed: 8_507_000_200,
+    on: 'labels',
+  },
+  {
+    ...change('daemon/src/cluster/replicas/leg-events.ts', 'host.hasLostState ||', ''),
+    name: 'a node without its state lets the kernel forget a failed leg',
+    seed: 8_512_500_014,
+    on: 'shared labels',
+  },
+  {
+    ...change('daemon/src/cluster/replicas/departed-nodes.ts', 'inquiry.gone.has(nodeId)', 'false'),
+    name: 'a node that has taken the mirror down keeps its marks',
+    seed: 8_512_504_007,
+    on: 'shared labels',
+  },
+  {
+    ...change('daemon/src/cluster/replicas/departed-nodes.ts', 'inquiry.gone.has(nodeId)', 'true'),
+    name: 'a node without a daemon counts as departed',
+    seed: 8_208_593_101,
     on: 'shared labels',
   },
 ];

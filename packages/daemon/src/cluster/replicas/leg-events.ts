@@ -66,7 +66,7 @@ export class LegEvents {
     });
   }
 
-  /** The count is one short from a failure or a suspend until the next table. */
+  /** The count is one short from a failure, a lost state or a suspend until the next table. */
   #openCountGuard(answers: LateAnswers): CountGuard {
     const { log, legs, host } = this.#init;
     const { regionCount } = log.parameters;
@@ -78,7 +78,8 @@ export class LegEvents {
         count: () => (log.hasFullCount ? regionCount : null),
         awaitsFullCount: () => isSyncEventDue(log.daemonValues),
         check: (msMax) => this.#check(msMax),
-        mayHaveFailedLeg: () => log.replica.mayHaveLostWrites || log.replica.copies.isSuspending,
+        mayHaveFailedLeg: () =>
+          host.hasLostState || log.replica.mayHaveLostWrites || log.replica.copies.isSuspending,
         mayBeSuspending: () => host.coordinator?.isHalted === true,
         onCount: (count) => {
           if (count === regionCount) log.tellCount();

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { POLL_MS, parseJson } from '@dmlog/base';
 import type { JoinGroup } from '@dmlog/cluster';
+import type { LiveDevice } from '@dmlog/device-mapper';
 import * as z from 'zod';
 import { Membership } from './membership.js';
 
@@ -10,30 +11,32 @@ const GROUP_NAME = 'dmlog-nodes';
 /** A question to some nodes, or one node's answer that it does not use the log. Any other answer is silence. */
 const Message = z.union([
   z.object({ id: z.string(), uuid: z.string(), nodeIds: z.array(z.number()) }),
-  z.object({ id: z.string(), isUnused: z.literal(true) }),
+  z.object({ id: z.string(), isUnused: z.literal(true), isGone: z.boolean() }),
 ]);
 type Message = z.infer<typeof Message>;
 
 interface NodeGroupInit {
   readonly joinGroup: JoinGroup;
-  /** Whether this node's kernel has a table with this log that is not suspended. */
-  readonly isInUse: (uuid: string) => Promise<boolean>;
+  /** This node's device whose table has this log. */
+  readonly deviceOf: (uuid: string) => Promise<LiveDevice | null>;
 }
 
 /** A question about one log. */
 export interface Inquiry {
   /** The nodes that have answered that they do not use the log. */
   readonly unused: ReadonlySet<number>;
+  /** Those of {@link unused} that have no suspended table either. */
+  readonly gone: ReadonlySet<number>;
   /** The question may be lost, so repeat it. False: `nodeIds` is empty. */
   ask(nodeIds: readonly number[]): boolean;
   close(): void;
 }
 
-/** The group of all daemons, with or without mirrors. A founder asks there whether a node uses its log. */
+/** The group of all daemons, with or without mirrors. Members of a log ask there whether a node uses it. */
 export class NodeGroup {
   readonly #init: NodeGroupInit;
   /** By the id of an open inquiry. */
-  readonly #unused = new Map<string, Set<number>>();
+  readonly #answers = new Map<string, { unused: Set<number>; gone: Set<number> }>();
   /** Ids of the questions whose answer is being looked up. */
   readonly #answering = new Set<string>();
   #membership: Membership | null = null;
@@ -46,15 +49,16 @@ export class NodeGroup {
   }
 
   inquire(uuid: string): Inquiry {
-    const [id, unused] = [randomBytes(8).toString('hex'), new Set<number>()];
-    this.#unused.set(id, unused);
+    const id = randomBytes(8).toString('hex');
+    const answers = { unused: new Set<number>(), gone: new Set<number>() };
+    this.#answers.set(id, answers);
     return {
-      unused,
+      ...answers,
       ask: (nodeIds) => {
         if (nodeIds.length > 0) this.#send({ id, uuid, nodeIds: [...nodeIds] });
         return nodeIds.length > 0;
       },
-      close: () => void this.#unused.delete(id),
+      close: () => void this.#answers.delete(id),
     };
   }
 
@@ -83,16 +87,20 @@ export class NodeGroup {
 
   #receive(sender: number, message: Message | null): void {
     if (message === null) return;
-    if ('isUnused' in message) this.#unused.get(message.id)?.add(sender);
-    else if (message.nodeIds.includes(this.#nodeId ?? 0)) void this.#answer(message.id, message.uuid);
+    if ('isUnused' in message) {
+      const answers = this.#answers.get(message.id);
+      answers?.unused.add(sender);
+      if (message.isGone) answers?.gone.add(sender);
+    } else if (message.nodeIds.includes(this.#nodeId ?? 0)) void this.#answer(message.id, message.uuid);
   }
 
   async #answer(id: string, uuid: string): Promise<void> {
     if (this.#answering.has(id)) return;
     this.#answering.add(id);
-    const isInUse = await this.#init.isInUse(uuid).catch(() => true);
+    const device = await this.#init.deviceOf(uuid).catch(() => undefined);
     this.#answering.delete(id);
-    if (!isInUse) this.#send({ id, isUnused: true });
+    if (device === null || device?.state === 'busy')
+      this.#send({ id, isUnused: true, isGone: device === null });
   }
 
   #send(message: Message): void {

@@ -17,6 +17,7 @@ import { SharedEpoch } from '../legs/shared-epoch.js';
 import { SharedCopies } from '../log-device-failover/shared-copies.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
 import { CopyClaims } from '../resync/copy-claims.js';
+import { DepartedNodes } from './departed-nodes.js';
 import { GroupConnection } from './group-connection.js';
 import { JoinTimes } from './join-times.js';
 import { judgeFounder } from './judge-founder.js';
@@ -60,8 +61,11 @@ export class ReplicaHost {
   /** See {@link judgeFounder}. Null while this node takes part. */
   doubt: string | null = null;
   stoppedStart: ImageSubject | null = null;
+  /** The live table was in use before this daemon, which knows neither its marks nor its events. */
+  hasLostState = false;
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
+  readonly #departed: DepartedNodes | null;
   readonly #otherWriter: OtherWriterCheck | null;
   #current: HostedLog | null = null;
   #head: Uint8Array | null = null;
@@ -71,7 +75,6 @@ export class ReplicaHost {
   readonly io: DeviceIo;
   readonly #replicaIo: ReplicaIo;
   #hasSuccessor = false;
-  #marksUnknown = false;
   readonly #copies: SharedCopies | null;
   readonly #epoch: SharedEpoch | null = null;
   #closed = false;
@@ -137,6 +140,8 @@ export class ReplicaHost {
     this.#otherWriter = image === null ? null : new OtherWriterCheck(parts.allocateImage, image.imageBytes);
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
     this.fence = parts.fencing?.gateOf(this) ?? null;
+    this.#departed =
+      parts.nodeGroup && new DepartedNodes({ host: this, group: parts.nodeGroup, logger: parts.logger });
     if (init.labelled !== undefined && parts.nodeGroup !== null)
       this.kernels = new UnknownKernels({
         host: this,
@@ -149,7 +154,7 @@ export class ReplicaHost {
       replica: this.replica,
       kept: sharedRecord(parts.state, init.uuid, 'claims'),
       unfenced: () => this.fence?.unfenced ?? [],
-      hasLostState: () => this.#marksUnknown,
+      hasLostState: () => this.hasLostState,
     });
     this.#copies = init.devices === undefined ? null : new SharedCopies(this, init.devices);
     if (init.labelled !== undefined) {
@@ -216,13 +221,13 @@ export class ReplicaHost {
     log.legs?.invalidate();
     this.#copies?.use();
     this.#watchCopies();
-    if (reconnected && !this.#marksUnknown) {
+    if (reconnected && !this.hasLostState) {
       this.#parts.logger.warn(
         { uuid: this.uuid },
         'the kernel was using this log before this daemon started: the regions that it may have marked count as marked by this node until its table is reloaded, or the mirror suspended and resumed',
       );
     }
-    this.#marksUnknown = reconnected;
+    this.hasLostState = reconnected;
   }
 
   /** The replicas of all lengths share the copies on the legs. This one hears of them from now on. */
@@ -259,7 +264,7 @@ export class ReplicaHost {
     // The suspend would wait for the writes that are held, or for the comparison of the legs.
     if (controls.holdsMarks || this.io.interrupted?.isComparing === true) return false;
     const isIdle = controls.wasDeniedWork && controls.recoveryHolds.size === 0 && state.hasWork();
-    const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
+    const isWanted = isIdle || this.hasLostState || state.needReload.has(member.self.nodeId);
     const isStuck = this.coordinator?.wantsRetry === true || this.#isLogBack;
     return (isWanted || isStuck) && this.coordinator?.holdsReload !== true;
   }
@@ -316,6 +321,7 @@ export class ReplicaHost {
     this.io.close();
     this.fence?.close();
     this.kernels?.close(isGone);
+    this.#departed?.close();
     this.coordinator?.close(isGone);
     this.standby?.close();
     if (isGone && !this.#hasSuccessor) this.#epoch?.discard();
@@ -458,6 +464,7 @@ export class ReplicaHost {
     const { replica } = this;
     if (!this.#closed) {
       this.kernels?.afterStep();
+      this.#departed?.afterStep();
       this.fence?.afterStep();
       this.coordinator?.afterStep();
       this.standby?.afterStep();
