@@ -634,6 +634,8 @@ const STORY_SEEDS = [
   8_512_500_014,
   // Two nodes take the mirror down while the third is out of the group.
   8_512_504_007,
+  // Without a witness: a leg dies, and the writer reboots before the other node has agreed on a ring.
+  8_612_550_041,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

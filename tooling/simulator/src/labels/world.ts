@@ -86,6 +86,8 @@ export class LabelWorld implements FaultSite {
   #wasClosed = false;
   /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
   #isRingForming: boolean;
+  /** A node has crashed, and the network has not come to rest since. */
+  #isCrashRecent = false;
   #firstRebootStep: number | null = null;
   /** Of earlier boots. */
   #requests = 0;
@@ -166,6 +168,7 @@ export class LabelWorld implements FaultSite {
     this.hasMoved ||= isMoved;
     this.#requests += kernel.proxy.seq;
     this.network?.crashNode(nodeId);
+    this.#isCrashRecent = true;
     if (before.isCutOff) this.network?.partition([[]]);
     this.hosts[this.hosts.indexOf(before)] = new LabelHost(this, nodeId, ++this.#boots, next);
   }
@@ -249,6 +252,7 @@ export class LabelWorld implements FaultSite {
     const stepNetwork = (): boolean => {
       const hasMoved = this.network?.step() === true;
       this.#isRingForming &&= hasMoved;
+      this.#isCrashRecent &&= hasMoved;
       return hasMoved;
     };
     if (
@@ -338,6 +342,8 @@ export class LabelWorld implements FaultSite {
     if (this.network?.nodeState(host.nodeId) === 'down') {
       if (!this.random.chance(BOOT_CHANCE)) return;
       this.network.restartNode(host.nodeId);
+      // The others have agreed on no ring without this node. It may have gone on in a ring of its own.
+      this.harm.hasLostPeers ||= this.#isCrashRecent && this.hosts.some(({ mapper }) => mapper.exists);
       this.#isRingForming = true;
     }
     if (host.daemon === null) return host.startDaemon();
