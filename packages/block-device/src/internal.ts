@@ -40,7 +40,7 @@ export {
   surveyLine,
 } from './leg-survey.js';
 export { requireSize } from './log-device.js';
-export { confirmLostBlock, isRewritten } from './lost-block.js';
+export { confirmLostBlock, failsOnly, isRewritten } from './lost-block.js';
 export { canRead, canReadPage, findReadable, flushDevices, isUsable } from './missing-legs.js';
 export { contentOf, HEAD_BYTES, TAIL_BYTES } from './signatures.js';
 export {

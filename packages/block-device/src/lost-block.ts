@@ -15,7 +15,8 @@ async function digestOf(leg: LegIo, { from, length }: Range, buffer: Uint8Array)
   );
 }
 
-async function failsOnly(
+/** Whether the leg works, and cannot read this block. Never rejects. */
+export async function failsOnly(
   leg: LegIo,
   block: Range,
   mirrorBytes: number,

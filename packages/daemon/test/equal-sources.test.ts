@@ -10,6 +10,8 @@ const LEGS = ['8:0', '8:16'].map((deviceNumber) => ({ name: deviceNumber, device
 interface Faults {
   /** The second leg has other data there. */
   readonly differingRegion?: number;
+  /** The first leg cannot read it. */
+  readonly badRegion?: number;
   readonly failsReads?: boolean;
   readonly hangs?: boolean;
 }
@@ -17,6 +19,7 @@ interface Faults {
 /** Of eight regions, 2 and 7 are dirty. Returns the verdict, and the legs that are still open. */
 async function judge({
   differingRegion = -1,
+  badRegion = -1,
   failsReads = false,
   hangs = false,
 }: Faults): Promise<[boolean, number]> {
@@ -27,7 +30,7 @@ async function judge({
   const legAt = (place: LegPlace, at: number): LegIo => ({
     place,
     read: async (target, position) => {
-      if (failsReads) throw new Error('EIO');
+      if (failsReads || (at === 0 && position === badRegion * REGION_BYTES)) throw new Error('EIO');
       target.fill(at === 1 && position === differingRegion * REGION_BYTES ? 1 : 0);
     },
     write: () => Promise.reject(new Error('a comparison writes nothing')),
@@ -46,6 +49,8 @@ it.each<[Faults, boolean]>([
   [{ differingRegion: 3 }, true],
   [{ differingRegion: 2 }, false],
   [{ differingRegion: 7 }, false],
+  [{ badRegion: 2, differingRegion: 2 }, true],
+  [{ badRegion: 2, differingRegion: 7 }, false],
   [{ failsReads: true }, false],
 ])('legs count as equal only if they work, and their dirty regions are: %j', async (faults, areEqual) => {
   expect(await judge(faults)).toEqual([areEqual, 0]);

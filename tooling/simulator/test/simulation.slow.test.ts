@@ -636,6 +636,8 @@ const STORY_SEEDS = [
   8_512_504_007,
   // Without a witness: a leg dies, and the writer reboots before the other node has agreed on a ring.
   8_612_550_041,
+  // A leg fails during `down`. The first leg has a bad sector in a dirty region, which the third leg can read.
+  8_611_504_032,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

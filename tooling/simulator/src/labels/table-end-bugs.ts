@@ -301,4 +301,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 8_208_593_101,
     on: 'shared labels',
   },
+  {
+    ...change('daemon/src/resync/equal-sources.ts', 'findDifference(readers,', 'findDifference(legs,'),
+    name: 'a bad sector of the first leg makes equal legs stale',
+    seed: 8_611_504_032,
+    on: 'labels',
+  },
 ];
