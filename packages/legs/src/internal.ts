@@ -143,6 +143,7 @@ export {
   repluggedLegs,
   type StartFacts,
 } from './labels/start.js';
+export { UnwritableWitnessError } from './labels/witnesses.js';
 export {
   blankLabel,
   CopyDisk,

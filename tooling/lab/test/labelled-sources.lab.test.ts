@@ -254,3 +254,19 @@ it('two of three legs stay complete if the witness fails during the drop of the 
   expect(log?.legs?.map(({ state }) => state)).toEqual(['complete', 'complete', 'missing']);
   await rig.machine.powerCut();
 });
+
+it('up says how to start if a leg is missing, and the witness cannot record that', async () => {
+  const rig = await LabelledRig.boot(lab(), { a: disk('16M'), b: disk('16M'), w: disk('2M') });
+  await rig.wrap('a', 'b', 'w');
+  await rig.ctl('create m /dev/mapper/a /dev/mapper/b --witness /dev/mapper/w');
+  await rig.ctl('down m');
+  await rig.failWrites('w');
+  await rig.kill('a');
+  expect(await rig.ctl('up m --wait 0', false)).toMatchObject({
+    code: 75,
+    stderr: expect.stringContaining('Repair the witness. To start anyway: dmlogctl up m --force'),
+  });
+  await rig.ctl('up m --wait 0 --force');
+  await rig.machine.run(WRITE);
+  await rig.machine.powerCut();
+});

@@ -638,6 +638,8 @@ const STORY_SEEDS = [
   8_612_550_041,
   // A leg fails during `down`. The first leg has a bad sector in a dirty region, which the third leg can read.
   8_611_504_032,
+  // The power is cut during `leg replace`, and the disks move away from their witness.
+  8_711_000_236,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -68,9 +68,12 @@ export class Witnesses {
   }
 }
 
+/** Only a forced change of the epoch gets past it. */
+export class UnwritableWitnessError extends CopiesError {}
+
 export function unwritableWitness({ witness, witnessDevice }: Label): CopiesError {
   const what = witness === witnessDevice ? 'the witness device' : 'the file of the witness';
-  return new CopiesError(
+  return new UnwritableWitnessError(
     `a leg has to leave, and ${what} cannot be written: it would still show that leg as current`,
   );
 }

@@ -14,6 +14,7 @@ import {
   recordForStart,
   repluggedLegs,
   type StartFacts,
+  UnwritableWitnessError,
   whyNotBehind,
 } from '@dmlog/legs/internal';
 import { type ImageRecord, writeImageRecord } from '@dmlog/log';
@@ -131,6 +132,8 @@ async function makeFromLabels(
       name,
       `its labels say that it is ${facts.label.isClustered ? '' : 'not '}clustered: correct the declaration`,
     );
+  if (flags.from !== undefined && !facts.record.legs.includes(facts.label.leg))
+    throw notStarted(name, `${flags.from} is a leg that was removed or replaced: choose another`);
   const isForced = flags.force === true || flags.from !== undefined;
   const takesOver = isForced || flags.takeOver === true;
   const mismatch = await whyForeign(facts.label, environment);
@@ -162,7 +165,13 @@ async function makeFromLabels(
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null) {
     const guardsFirstWrites = daemon?.status.guardsFirstWrites === true;
     const change = { isForced, mayBeOutdated: plan.isOverruled || copiesAll, guardsFirstWrites, ...moves };
-    const members = await beginEpoch(found, legs, change, copiesAll);
+    const members = await beginEpoch(found, legs, change, copiesAll).catch((error: unknown) => {
+      if (!(error instanceof UnwritableWitnessError)) throw error;
+      throw notStarted(
+        name,
+        `${error.message}. Repair the witness. To start anyway: dmlogctl up ${name} --force`,
+      );
+    });
     // Rule: start only with current legs. Each attempt has one leg less.
     const out = isClustered ? [] : plan.legs.filter((id) => !members.includes(id));
     // If the complete leg has failed, the operator did not mean to force a stale one.

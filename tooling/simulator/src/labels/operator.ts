@@ -87,8 +87,10 @@ export class LabelOperator {
 
   async #force(host: LabelHost): Promise<void> {
     const { disks, ledger, coverage, random, harm } = this.#site;
+    const isLeg = ({ label, record }: LabelledDisk): boolean =>
+      label !== null && label.epoch > 0 && record?.legs.includes(label.leg) !== false;
     const source = [...ledger.members, ...random.shuffled(disks)].find(
-      (disk) => disk.worksForAll && (disk.label?.epoch ?? 0) > 0 && ledger.hasAllData(disk),
+      (disk) => disk.worksForAll && isLeg(disk) && ledger.hasAllData(disk),
     );
     if (source === undefined) throw new SimulationFailure('I6', 'no disk is left that has all data');
     const from = host.mapper.pathTo(source)?.number as string;
