@@ -42,6 +42,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
           MANY_PROCESSES,
           PROMPT_EVENTS,
           UNREPORTED_RESUMES,
+          UNREAD_LETTERS,
           mutation ?? [],
           mutation?.given ?? [],
         ].flat(),
@@ -120,6 +121,14 @@ const UNREPORTED_RESUMES: readonly Mutation[] = [
   find,
   replace: `if (require(${JSON.stringify(join(HERE, 'src/excuses.ts'))}).playsLaterSeries()) ${find}`,
 }));
+
+/** One more query in each suspend would change the course of the named seeds of earlier series. */
+const UNREAD_LETTERS: Mutation = {
+  name: 'unread letters',
+  file: 'packages/daemon/src/logs/device-io.ts',
+  find: 'const mayBeLate = ',
+  replace: `const mayBeLate = require(${JSON.stringify(join(HERE, 'src/excuses.ts'))}).playsSeries(88) && `,
+};
 
 function standIns(): Plugin {
   return {

@@ -3,7 +3,7 @@
  * happens without an excuse.
  */
 
-import { isHarsh, isLaterSeries } from './families.js';
+import { isHarsh, isLaterSeries, SERIES } from './families.js';
 
 /** No mirror can do better, or no mirror with a userspace log. */
 const FORCED = {
@@ -74,6 +74,9 @@ export function beginExcuses(seed: number, withheld: readonly Excuse[]): Readonl
 }
 
 export const playsLaterSeries = (): boolean => isLaterSeries(run.seed);
+
+/** Whether the run's seed is of this series or a later one. */
+export const playsSeries = (series: number): boolean => run.seed > series * SERIES;
 
 /** Call it last in a condition, when all else calls for the excuse. False: this run is played without it. */
 export function excuse(name: Excuse): boolean {

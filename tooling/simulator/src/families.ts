@@ -21,7 +21,7 @@ export const FAMILIES = {
 export type Family = keyof typeof FAMILIES;
 
 /** The families and their bands repeat after so many seeds, with other draws. */
-const SERIES = 100_000_000;
+export const SERIES = 100_000_000;
 
 /** The first series keeps some favours of the model, so that its named seeds keep their course. */
 export const isLaterSeries = (seed: number): boolean => seed > SERIES;

@@ -640,6 +640,8 @@ const STORY_SEEDS = [
   8_611_504_032,
   // The power is cut during `leg replace`, and the disks move away from their witness.
   8_711_000_236,
+  // A leg loses its cache during a suspend, and the kernel's event comes after the daemon's flush.
+  8_811_420_040,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -31,6 +31,8 @@ export interface IoTable {
   readonly counters: ServedCounters;
   /** Only the letters tell whether the next event is that of the sync, or a failure. */
   readonly isEventAmbiguous?: boolean;
+  /** A suspend requeues a failed fsync, so the mirror may become idle before it raises the event. */
+  readonly mayRequeue?: boolean;
   /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null;
 }
@@ -312,8 +314,12 @@ export class DeviceIo {
   #findFailure(legs: Legs, end: CheckDone, isForOthers = false): void {
     const { interrupted } = this.#init;
     const seen: CheckDone = (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror));
-    const letters = this.#init.table()?.isEventAmbiguous === true ? 'always' : true;
-    const query = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, letters));
+    const isAmbiguous = this.#init.table()?.isEventAmbiguous === true;
+    const query = (): void => {
+      const mayBeLate = this.#init.table()?.mayRequeue === true && !this.#init.knowsOfLoss();
+      if (legs.mirror === undefined) seen(null, null);
+      else legs.mirror(seen, isAmbiguous || mayBeLate ? 'always' : true);
+    };
     const check = (): void => {
       if (legs.writeCounters === undefined) return query();
       this.earlierWrites(legs).then(

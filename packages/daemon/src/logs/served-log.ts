@@ -599,6 +599,11 @@ export class ServedLog implements Served, IoTable {
     return this.#mirrorLegs.syncCount.isGuessed && isSyncEventDue((this.#disk as DiskLog).daemonValues);
   }
 
+  get mayRequeue(): boolean {
+    const { syncCount, hasWaitingTable } = this.#mirrorLegs;
+    return syncCount.isSuspending || (hasWaitingTable && this.log.state === 'live');
+  }
+
   /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null {
     const disk = this.#disk as DiskLog;

@@ -307,4 +307,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 8_611_504_032,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/logs/device-io.ts', 'isAmbiguous || mayBeLate', 'isAmbiguous'),
+    name: 'a flush during a suspend goes by the events alone',
+    seed: 8_811_420_040,
+    on: 'labels',
+  },
 ];

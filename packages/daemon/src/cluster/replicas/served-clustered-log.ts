@@ -158,6 +158,12 @@ export class ServedClusteredLog implements Served, HostedLog {
     return this.host.coordinator?.isOn === true;
   }
 
+  get mayRequeue(): boolean {
+    const { replica, coordinator } = this.host;
+    if (replica.mirror === 'suspending') return true;
+    return this.log.state === 'live' && (replica.copies.isSuspending || coordinator?.isHalted === true);
+  }
+
   failureOf(mirror: MapperDevice): Error | null {
     return this.#events.failureOf(mirror);
   }
