@@ -75,15 +75,20 @@ function asPulled(error: unknown): Pick<SurveyedLeg, 'identity' | 'isPulled'> {
 /**
  * Takes each pulled disk for a recorded leg that is not there otherwise, so that the daemon probes for that
  * leg. Nothing is read from a pulled disk, or copied to it. But the first leg of a table counts as complete,
- * so a stale leg is never taken for that.
+ * so a stale leg is never taken for that. Nor is a leg that the record has under another device of this table.
  */
 function withPulledNamed(found: readonly SurveyedLeg[], before: RecordedLegs | null): SurveyedLeg[] {
   const keyOf = (leg: Omit<FoundLeg, 'sequence'>): string | null => leg.identity ?? leg.deviceNumber;
   const present = found.filter(({ isPulled }) => isPulled !== true).map(keyOf);
   let absent = (before?.devices ?? []).filter((leg) => !present.includes(keyOf(leg)));
+  const pulled = found
+    .slice(1)
+    .flatMap(({ isPulled, deviceNumber }) => (isPulled === true ? deviceNumber : []));
+  const isElsewhere = ({ deviceNumber }: FoundLeg): boolean =>
+    before?.boot === currentBoot() && pulled.includes(deviceNumber ?? '');
   return found.map((leg, i) => {
     if (leg.isPulled !== true) return leg;
-    const possible = absent.filter(({ staleSince }) => i > 0 || staleSince === null);
+    const possible = absent.filter((one) => i > 0 || (one.staleSince === null && !isElsewhere(one)));
     const known = possible.find(({ deviceNumber }) => deviceNumber === leg.deviceNumber) ?? possible[0];
     absent = absent.filter((other) => other !== known);
     return known ? { ...leg, identity: known.identity, sequence: known.sequence, name: known.name } : leg;

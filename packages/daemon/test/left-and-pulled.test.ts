@@ -1,5 +1,5 @@
 import { rmSync } from 'node:fs';
-import { subjectOf, surveyLegs } from '@dmlog/block-device/internal';
+import { currentBoot, subjectOf, surveyLegs } from '@dmlog/block-device/internal';
 import { planStart } from '@dmlog/legs/internal';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
@@ -36,6 +36,21 @@ describe('a disk that was pulled from a table', () => {
     };
     const found = (await surveyLegs([mirror(legs)], 'LVM-m', withoutSdb())) ?? [];
     expect(subjectOf(found, before).devices.map(({ name }) => name)).toEqual(names);
+  });
+
+  it('is not taken for the complete leg where it is the first, if that leg was another device of the table', () => {
+    const devices = [leg(0), leg(1, { staleSince: 1 })];
+    const found = ['4008:16', '4008:0'].map((deviceNumber) => ({
+      identity: null,
+      deviceNumber,
+      offsetSectors: 0,
+      name: '',
+      isPulled: true,
+    }));
+    const namesIn = (boot: string | null) =>
+      subjectOf(found, { devices, inTable: 1, boot }).devices.map(({ name }) => name);
+    expect(namesIn(currentBoot())).toEqual(['', 'sda']);
+    expect(namesIn(null)).toEqual(['sda', 'sdb']);
   });
 });
 

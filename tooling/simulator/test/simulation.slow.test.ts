@@ -642,6 +642,8 @@ const STORY_SEEDS = [
   8_711_000_236,
   // A leg loses its cache during a suspend, and the kernel's event comes after the daemon's flush.
   8_811_420_040,
+  // A table with a stale first leg loses its state, while that leg and the complete one are unreadable.
+  8_907_540_122,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -313,4 +313,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 8_811_420_040,
     on: 'labels',
   },
+  {
+    ...change('block-device/src/leg-survey.ts', ' && !isElsewhere(one)', ''),
+    name: 'an unreadable stale first leg is taken for the complete one',
+    seed: 8_907_540_122,
+    on: 'labels',
+  },
 ];
