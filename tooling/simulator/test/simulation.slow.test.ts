@@ -644,6 +644,8 @@ const STORY_SEEDS = [
   8_811_420_040,
   // A table with a stale first leg loses its state, while that leg and the complete one are unreadable.
   8_907_540_122,
+  // Several threads of one kernel reconnect, and the last RESUME comes after the halt's suspend.
+  9_012_505_020,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

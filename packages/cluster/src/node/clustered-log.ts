@@ -404,7 +404,8 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   #resume(view: FrameView, port: number, effects: ClusterEffects): void {
     const isLive = this.#table.state === 'live' && this.#owns && this.replica.mirror === 'live';
     const isIgnored = this.ignoresResume;
-    this.#reconnects = isIgnored ? Math.max(0, this.#reconnects - 1) : 0;
+    // Other threads may be reconnecting, and send their RESUME only after a suspend.
+    this.#reconnects = isLive || isIgnored ? Math.max(0, this.#reconnects - 1) : 0;
     if (isLive || isIgnored) return effects.ack();
     this.#table.replaced = false;
     this.#isUsed = false;

@@ -319,4 +319,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 8_907_540_122,
     on: 'labels',
   },
+  {
+    ...change('cluster/src/node/clustered-log.ts', '= isLive || isIgnored ?', '= isIgnored ?'),
+    name: "a late reconnect's RESUME ends a halt",
+    seed: 9_012_505_020,
+    on: 'shared labels',
+  },
 ];
