@@ -646,6 +646,8 @@ const STORY_SEEDS = [
   8_907_540_122,
   // Several threads of one kernel reconnect, and the last RESUME comes after the halt's suspend.
   9_012_505_020,
+  // A daemon that has handed over is still testing its legs, and one has lost its cache.
+  9_008_401_022,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

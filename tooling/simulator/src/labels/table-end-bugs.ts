@@ -325,4 +325,10 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     seed: 9_012_505_020,
     on: 'shared labels',
   },
+  {
+    ...change('daemon/src/cluster/legs/node-legs.ts', 'io?.isPaused === true', 'false'),
+    name: 'a daemon flushes a leg after its hand-over',
+    seed: 9_008_401_022,
+    on: 'shared labels',
+  },
 ];

@@ -23,11 +23,12 @@ import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { FollowerState, PADDED, WRONG } from './follower-state.js';
 import type { NamedHost } from './known-device.js';
+import type { PausedHost } from './node-legs.js';
 import { type ExpectedLegs, fitOf, type OwnTable, type SeenTable } from './own-table.js';
 import { LegReporter } from './reporter.js';
 
 /** A replica whose legs the daemon manages. */
-export interface LegHost extends NamedHost {
+export interface LegHost extends NamedHost, PausedHost {
   /** What this node has marked stays dirty, and is in doubt after its next suspend. */
   losesWrites(): void;
   /** See `ClusteredLog.foundSuspended`. */

@@ -9,9 +9,15 @@ import {
   passesFlush,
 } from '../../failover/leg-probe.js';
 import type { LoggedMirror } from '../../failover/messages.js';
+import type { DeviceIo } from '../../logs/device-io.js';
 import type { NodeDevices } from './node-devices.js';
 
-type SharedMirror = LoggedMirror & ComparedMirror;
+export interface PausedHost {
+  /** Absent: it is never paused for a hand-over. */
+  readonly io?: Pick<DeviceIo, 'isPaused' | 'whenServing'> | undefined;
+}
+
+type SharedMirror = LoggedMirror & ComparedMirror & PausedHost;
 
 /** The legs of a clustered mirror on this node. The group names them by identity, and each node has its own numbers. */
 export class NodeLegs {
@@ -54,15 +60,18 @@ export class NodeLegs {
   /** Whether the leg can be read, and passes a flush. See `passesFlush`. */
   async works(leg: Leg, onLostCache?: () => void): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
+    const { io } = this.#mirror;
+    // The next daemon would never learn of a failure.
+    while (io?.isPaused === true) await new Promise<void>((resolve) => io.whenServing(resolve));
     const flushing = passesFlush(this.onThisNode(leg), this.#devices.search.flush, onLostCache);
     if (onLostCache === undefined) return flushing;
     this.proofCount++;
     return flushing.finally(() => this.proofCount--);
   }
 
-  /** The identities of those legs that do not {@link works | work}. */
+  /** The identities of those legs that do not {@link works | work}. The caller has to record them. */
   broken(legs: readonly Leg[]): Promise<string[]> {
-    return failingLegs(legs, (leg) => this.works(leg));
+    return failingLegs(legs, (leg) => this.works(leg, () => {}));
   }
 
   /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */

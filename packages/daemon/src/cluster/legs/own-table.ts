@@ -28,7 +28,7 @@ import {
 } from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
 import type { NodeDevices } from './node-devices.js';
-import { NodeLegs } from './node-legs.js';
+import { NodeLegs, type PausedHost } from './node-legs.js';
 
 /** Nodes send this text to each other. */
 export const LACKS_HANDLE_ERRORS = 'lacks handle_errors';
@@ -91,7 +91,7 @@ export class OwnTable {
   readonly #sectors: number;
   readonly #logger: Logger;
 
-  constructor(devices: NodeDevices, host: NamedHost, logDevice: string, logger: Logger) {
+  constructor(devices: NodeDevices, host: NamedHost & PausedHost, logDevice: string, logger: Logger) {
     this.#logger = logger;
     this.#devices = devices;
     this.#uuid = host.uuid;
@@ -99,7 +99,7 @@ export class OwnTable {
     this.#logDevice = logDevice;
     const sectors = host.replica.parameters.targetSectors;
     this.#sectors = sectors;
-    this.legs = new NodeLegs(devices, { uuid: host.uuid, sectors, logDevice, logger });
+    this.legs = new NodeLegs(devices, { uuid: host.uuid, sectors, logDevice, logger, io: host.io });
   }
 
   /** Null: no device has this log in its live table. */
