@@ -18,6 +18,9 @@ import { keepsFiles } from './run-directory.js';
 
 export type { MachineEnd } from './machine-process.js';
 
+/** All timers of an idle User-Mode Linux can stop until its next interrupt. The guest ignores the line. */
+const WAKE_MS = 5000;
+
 export interface RunOptions {
   /** Then everything the command has started is killed and the run fails. Default 4 minutes. */
   readonly timeoutMs?: number;
@@ -144,7 +147,8 @@ export class Machine {
   async #complete(verb: 'run' | 'ask', script: string, options: RunOptions): Promise<RunResult> {
     const timeoutMs = options.timeoutMs ?? COMMAND_TIMEOUT_MS;
     const { id, base, exited } = this.#launch(script, script, options, verb);
-    const code = await withTimeout(exited, timeoutMs);
+    const waker = setInterval(() => this.running && this.#line.send('wake'), WAKE_MS);
+    const code = await withTimeout(exited, timeoutMs).finally(() => clearInterval(waker));
     const stdout = readIfThere(`${base}.out`);
     const stderr = readIfThere(`${base}.err`);
     const outputs = () =>
