@@ -270,3 +270,25 @@ it('up says how to start if a leg is missing, and the witness cannot record that
   await rig.machine.run(WRITE);
   await rig.machine.powerCut();
 });
+
+it('up refuses to start from a leg whose own record has replaced it, and writes no disk', async () => {
+  const disks = { a: disk('16M'), b: disk('16M'), c: disk('16M') };
+  const rig = await LabelledRig.boot(lab(), disks);
+  await rig.wrap('a', 'b', 'c');
+  await rig.ctl('create m /dev/mapper/a /dev/mapper/b');
+  await rig.machine.run(WRITE);
+  await rig.ctl('leg replace m b /dev/mapper/c');
+  await rig.becomes('complete', 'complete');
+  await rig.ctl('down m');
+  // A power cut during the replacement can leave the new record on the old leg.
+  disks.b.write(1 << 20, disks.a.read(1 << 20, 4096));
+  const content = () => Buffer.concat(Object.values(disks).map((one) => one.read()));
+  const before = content();
+  expect(await rig.ctl('up m --wait 0 --from /dev/mapper/b', false)).toMatchObject({
+    code: 75,
+    stderr: expect.stringContaining('/dev/mapper/b is a leg that was removed or replaced: choose another'),
+  });
+  expect(content().equals(before)).toBe(true);
+  await rig.ctl('up m --wait 0 --from /dev/mapper/c');
+  await rig.machine.powerCut();
+});
