@@ -54,18 +54,16 @@ async function startIndirect(kind: Kind) {
   const { rig, machine } = rebuild;
   await rig.ctl('down m');
   await rig.daemon.stop('SIGTERM');
-  // The daemon needs no suspend if it finds the read device before `up` has given it a table.
   const real = (await machine.run('command -v dmsetup')).stdout.trim();
   await machine.run(
-    `cd /run; echo resyncRateMax = ${RATE} >slow.toml; touch indirect starting; mkdir slow; cat >slow/dmsetup; chmod +x slow/dmsetup`,
+    `cd /run; echo resyncRateMax = ${RATE} >slow.toml; touch indirect; mkdir slow; cat >slow/dmsetup; chmod +x slow/dmsetup`,
     {
-      input: `#!/bin/sh\ncase "$*" in suspend*reads) while [ -e /run/indirect ]; do sleep 0.1; done;; load*reads*) [ ! -e /run/starting ] || exit 1;; esac\nexec ${real} "$@"\n`,
+      input: `#!/bin/sh\ncase "$*" in suspend*reads) while [ -e /run/indirect ]; do sleep 0.1; done;; esac\nexec ${real} "$@"\n`,
     },
   );
   const env = { PATH: `/run/slow:${(await machine.run('echo $PATH')).stdout.trim()}` };
   rig.daemon = await startSingled(machine, { args: ['--config', '/run/slow.toml'], env });
   await rig.ctl('up m');
-  await machine.run('rm /run/starting');
   return rebuild;
 }
 

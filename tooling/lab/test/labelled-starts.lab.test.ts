@@ -1,3 +1,4 @@
+import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { disk } from '../src/index.js';
 import { beforeDmsetup, LabelledRig } from './labelled-rig.js';
@@ -39,5 +40,20 @@ describe('the start of a labelled mirror', () => {
     await rig.ctl('up m');
     await rig.becomes('complete', 'complete');
     await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=4k count=1 oflag=direct');
+  });
+
+  it('gives the read device its first table, which the daemon leaves to it', async () => {
+    const { machine } = rig;
+    await rig.ctl('down m');
+    const start = await beforeDmsetup('create*reads*', machine, 'up m', async () => {
+      const uuid = '$(dmsetup info -c --noheadings -o uuid m-dmlog-writes | sed s/writes/reads/)';
+      // The daemon polls many times in this second.
+      await machine.run(`dmsetup create m-dmlog-reads --uuid ${uuid} --notable && sleep 1`);
+      expect((await machine.run('dmsetup table m-dmlog-reads')).stdout.trim()).toBe('');
+    });
+    expect(start.code, start.stderr).toBe(0);
+    const reads = async () => ((await rig.daemon.status()) as DaemonStatus).logs[0]?.reads?.path;
+    await expect.poll(reads, SLOW).toBe('direct');
+    await machine.run('dd if=/dev/mapper/m of=/dev/null bs=4k count=1 iflag=direct');
   });
 });

@@ -70,7 +70,7 @@ export function hasLegs({ lines }: InspectedDevice, legs: readonly LegPlace[]): 
 
 /** Which way reads take now. */
 export function pathOf(reads: InspectedDevice | null, writes: InspectedDevice | null): WantedPath['path'] {
-  if (reads === null || reads.isSuspended || reads.lines.length === 0) return 'closed';
+  if (reads === null || reads.isSuspended) return 'closed';
   const isIndirect =
     writes !== null && reads.lines[0] === indirectLine(sectorsOf(reads), writes.deviceNumber);
   return isIndirect ? 'indirect' : 'direct';

@@ -12,7 +12,10 @@ import { loadMappingBinding } from '../state/binding.js';
 
 /** The devices of one machine, as read paths use them. */
 export interface ReadDevices {
-  /** Null: there is no such device. Starts no process, and needs no answer of the daemon. */
+  /**
+   * Null: there is no such device, or its creator has yet to give it a table, which would replace the daemon's.
+   * Starts no process, and needs no answer of the daemon.
+   */
   inspect(key: DeviceKey): Promise<InspectedDevice | null>;
   /** The status lines of a device without a userspace log, in the same way. Empty: there is no such device. */
   status(key: DeviceKey): Promise<readonly string[]>;
@@ -41,7 +44,7 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
   if (control === null) return null;
   const events = new MapperEvents(control, loadMappingBinding().whenReadable);
   return {
-    inspect: (key) => control.inspect(key),
+    inspect: (key) => control.inspect(key).then((device) => (device?.lines.length ? device : null)),
     status: (key) => control.status(key),
     watch: (key, onEvent) => events.watch(key, onEvent),
     writeCount: writeCountOf,

@@ -23,6 +23,7 @@ import {
   innerName,
   innerUuid,
   isClustered,
+  loadAndResume,
   loadTable,
   logDeviceOf,
   mangledName,
@@ -91,21 +92,23 @@ export async function buildOuter(
 ): Promise<void> {
   const { run, placeOf } = builderOf(environment, isDryRun);
   const sectors = Number(mirror.lengthSectors);
-  const make = (device: string, args: readonly string[]) =>
-    run(args).catch(async (error: unknown) => {
-      if ((await deviceLinesOf(device, environment)) === null) throw error;
+  const make = (device: string, create: readonly string[], line: string) =>
+    run([...create, '--table', line]).catch(async (error: unknown) => {
+      const lines = await deviceLinesOf(device, environment);
+      if (lines === null) throw error;
+      // An interrupted `dmsetup create` leaves a device without a table.
+      if (lines.length === 0) await loadAndResume(run, { name: device, readOnly: false }, [line]);
     });
   const [reads, writes] = [innerName(name, 'reads'), await placeOf(innerName(name, 'writes'))];
-  await make(reads, [...createInner(name, 'reads', mirror), '--table', indirectLine(sectors, writes)]);
+  await make(reads, createInner(name, 'reads', mirror), indirectLine(sectors, writes));
   const inner = { reads: await placeOf(reads), writes };
   const routes = hasDirectWrites(mirror.log) ? innerName(name, 'routes') : null;
-  if (routes !== null)
-    await make(routes, [...createInner(name, 'routes', mirror), '--table', indirectLine(sectors, writes)]);
+  if (routes !== null) await make(routes, createInner(name, 'routes', mirror), indirectLine(sectors, writes));
   const outer =
     routes === null
       ? outerLine(sectors, inner.reads, writes)
       : routedOuterLine(sectors, inner, await placeOf(routes));
-  await make(name, ['create', name, '--table', outer]);
+  await make(name, ['create', name], outer);
   await run(deferredRemoval(name, routes === null ? ['reads', 'writes'] : ROLES));
 }
 
