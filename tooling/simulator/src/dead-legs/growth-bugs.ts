@@ -12,7 +12,7 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     name: 'growth: a halted node that was away keeps its length',
     seed: 3_420_006,
     file: 'packages/daemon/src/cluster/legs/growth.ts',
-    find: 'if (length.isInDoubt) this.#followRecord(sectors);',
+    find: 'if (length.isInDoubt && state.isHalted) this.#followRecord(sectors);',
     replace: '',
   },
   {

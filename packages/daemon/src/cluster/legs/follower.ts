@@ -224,9 +224,10 @@ export class LegFollower {
     // A failed leg may work for a new mirror, and lack data.
     if (obstacle?.isLasting === true && !isUnchecked) return (table) => this.#admit(table, legs, toDrop);
     if (halt === null) return null;
-    // A mirror that has not started is quiescent already.
+    // A mirror that has not started is quiescent already. It may be the only one left to test the legs.
+    if (this.report.suspended === halt.id) return this.#nextInHalt(halt.id, legs, reports);
     return async () => {
-      this.report.halted = halt.id;
+      this.report.suspended = halt.id;
     };
   }
 

@@ -58,7 +58,9 @@ export class Growth implements SizedReplica {
     length.add(this);
     if (host.replica.parameters.labelled === true) init.follower.report.growsLabels = true;
     host.replica.controls.onRefused = () => {
-      if (!init.follower.state.isHalted) return;
+      const { isHalted, followed } = init.follower.state;
+      // A daemon that has lost its state does not know whether its node was halted.
+      if (!isHalted && (followed !== null || host.replica.refusedFromStart)) return;
       length.isInDoubt = true;
       length.wakeAll();
     };
@@ -184,9 +186,11 @@ export class Growth implements SizedReplica {
 
   /** In a round of hellos, a saved state of the wrong length could win over those of live mirrors. */
   async #readLength(): Promise<void> {
-    const { length } = this.#init;
+    const { length, follower, table } = this.#init;
     const sectors = await this.#recordedSectors();
-    if (length.isInDoubt) this.#followRecord(sectors);
+    const { state } = follower;
+    if (!state.isHalted && (await table.device.read())?.state === 'busy') state.save({ isHalted: true });
+    if (length.isInDoubt && state.isHalted) this.#followRecord(sectors);
     length.isInDoubt = false;
   }
 
