@@ -40,7 +40,7 @@ interface SharedCopierInit {
     | 'everFailed'
     | 'liveLegs'
     | 'tablePlaces'
-    | 'failLeg'
+    | 'failLegs'
     | 'review'
     | 'devices'
     | 'logDevice'
@@ -72,7 +72,7 @@ export class SharedCopier implements ServedCopier {
   readonly #writes: UncopiedWrites;
   readonly #report: CopyReport;
   #legs: TableLegs | 'closed' | 'opening' = 'closed';
-  /** The identities of the legs that have failed a write. */
+  /** The identities of the legs that have missed a copy. */
   readonly #failed: string[] = [];
   /** A claimed region is being copied. */
   #isCopyingClaim = false;
@@ -380,16 +380,20 @@ export class SharedCopier implements ServedCopier {
   #fail(failure: CopyFailure): void {
     const { host, coordinator } = this.#init;
     this.#report.failed(failure);
+    const plan = this.#plan;
     // The kernel has to see a dead source itself. Past a bad sector it goes on with the other regions.
-    if (failure.kind === 'read') return this.#leaveToKernel();
-    if (failure.kind !== 'write' || typeof this.#legs === 'string') return;
-    const places = this.#legs
-      .placesOf(failure.legs)
-      .filter(({ identity }) => !this.#failed.includes(identity));
-    this.#failed.push(...places.map(({ identity }) => identity));
+    if (failure.kind === 'read' && plan?.copiesBeforeReads !== true) return this.#leaveToKernel();
+    if (failure.kind === 'aborted' || typeof this.#legs === 'string') return;
+    // Under the kernel's copies only the first leg would stay complete, and it may be dead. So the targets leave.
+    const missed =
+      failure.kind === 'write'
+        ? this.#legs.placesOf(failure.legs).map(({ identity }) => identity)
+        : idsOf(plan?.stale ?? []);
+    const added = missed.filter((identity) => !this.#failed.includes(identity));
+    this.#failed.push(...added);
     // Later copies skip these legs, so their regions must stay dirty.
     host.losesWrites();
-    for (const { deviceNumber } of places) coordinator.failLeg(deviceNumber);
+    if (added.length > 0) coordinator.failLegs(added);
   }
 
   #leaveToKernel(): void {
