@@ -78,7 +78,8 @@ export class SyncCount {
 
   /** The worker runs on after its suspend. The next table would take the event of its first full count for a failure. */
   get #isTooLate(): boolean {
-    return this.fullCounts === 0 && this.#init.log.state === 'suspended' && this.#init.hasNextTable();
+    const mayBeFirst = this.fullCounts === 0 || this.isGuessed;
+    return mayBeFirst && this.#init.log.state === 'suspended' && this.#init.hasNextTable();
   }
 
   /** The previous daemon has sent the kernel no full count after all. Call it once at most. */

@@ -39,6 +39,11 @@ export class ReconnectGate {
     return this.#table === 'unasked' && this.#init.log.state === 'constructed';
   }
 
+  /** The log will not see the next RESUME, because it is not known that its table is the live one. */
+  get checksResume(): boolean {
+    return this.#table !== 'live' && this.#init.log.state === 'constructed';
+  }
+
   /** Bare tables look alike, but only the live one is asked for the device's status. In doubt it is this one. */
   async getsStatus(uuid: string, run: Dmsetup | undefined): Promise<boolean> {
     const before = this.#statusRequests;

@@ -42,6 +42,10 @@ export class ReconnectedTable {
     return this.#gate.awaitsReconnect;
   }
 
+  get checksResume(): boolean {
+    return this.#gate.checksResume;
+  }
+
   /** True: the request is answered by `effects`, and the log must not see it. */
   takes(view: FrameView, port: number, effects: Effects): boolean {
     const { disk, reply, whenServed } = this.#init;

@@ -264,6 +264,10 @@ export class ServedLog implements Served, IoTable {
     return this.#guards.reconnect?.awaitsReconnect === true;
   }
 
+  get checksResume(): boolean {
+    return this.#guards.reconnect?.checksResume === true;
+  }
+
   get owes(): boolean {
     return this.#imageStart?.owes === true;
   }

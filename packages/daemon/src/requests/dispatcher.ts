@@ -140,8 +140,8 @@ export class Dispatcher {
     const restored = type === RequestType.RESUME ? this.#restoringTables(served.name.uuid) : null;
     if (restored !== null) return this.#askAgainAfter(restored, view.seq, port);
     if (served.reads !== undefined && this.#defers(served, view, port)) return REPLY_LATER;
-    if (type === RequestType.RESUME) {
-      const isUsed = this.#used.has(served);
+    const isUsed = type === RequestType.RESUME && this.#used.has(served);
+    if (type === RequestType.RESUME && !(isUsed && served.checksResume === true)) {
       if (mayBeOnlyLoaded(this.logs, served, isUsed)) return view.replyAck(0);
       const verdict = served.device === null ? ImageVerdict.OURS : settleImage(this.logs, served, isUsed);
       if (verdict !== ImageVerdict.OURS)

@@ -196,6 +196,8 @@ export interface Served {
   readonly hasReconnected?: boolean;
   /** See `ReconnectGate.awaitsReconnect`. */
   readonly awaitsReconnect?: boolean;
+  /** The next RESUME only begins a check whether this table is the live one, so it must not take the image. */
+  readonly checksResume?: boolean;
   /** The legs as the log device records them. Absent or null: there is no record. */
   readonly recordedLegs?: RecordedLegs | null;
   /** If this table was refused at its RESUME: the legs of the previous table. */
