@@ -246,15 +246,14 @@ export class LocalResync {
     return others.some(hasMetFailure) ? null : record;
   }
 
-  /** The image's record of a labelled mirror, if a comparison shows that its complete legs are still equal. */
+  /** The image's record, if a comparison shows that its complete legs are still equal. */
   async #provenRecord(disk: DiskLog, subject: ImageSubject): Promise<ImageRecord | null> {
-    const { mirror, otherTables } = this.#init;
+    const { otherTables } = this.#init;
     const isOwnLog = otherTables().length > 0 || disk.parameters.syncMode === 'default';
     const isTrusted = isOwnLog && subject.doubt === null && subject.renewal === undefined;
     // A kernel that has reconnected may be writing.
-    const mayCompare = mirror.labelled !== undefined && !disk.hasLostState;
-    const stored = mayCompare && isTrusted ? readImageRecord(disk.image) : null;
-    if (stored === null) return null;
+    const stored = isTrusted && !disk.hasLostState ? readImageRecord(disk.image) : null;
+    if (stored?.regionSizeSectors !== disk.parameters.regionSizeSectors) return null;
     const record = { ...stored, tracksLegs: true };
     const sources = planResync(record, subject, true).legs.flatMap((at) => subject.devices?.[at] ?? []);
     const places = sources.flatMap(({ deviceNumber, ...leg }) =>
