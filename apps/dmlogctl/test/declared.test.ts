@@ -165,9 +165,9 @@ describe('the legs of a live mirror', () => {
       error: expect.stringContaining('leg replace'),
     });
     expect(await machine.run('leg', 'add', 'm', '/dev/d', '--no-wait')).toMatchObject({ code: 0 });
-    expect(machine.legs).toBe('a b d');
+    expect(machine.legs).toBe('a d b');
     expect(await machine.run('leg', 'remove', 'm', '/dev/a')).toMatchObject({ code: 0 });
-    expect(machine.legs).toBe('b d');
+    expect(machine.legs).toBe('d b');
   });
 
   it('are what was typed, also where the old disk is still there and the new one has no lasting name', async () => {

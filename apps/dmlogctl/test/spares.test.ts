@@ -37,7 +37,7 @@ describe('a spare leg', () => {
     expect(await look()).toMatchObject({ code: 0, out: '' });
     loseThirdLeg(3600);
     expect((await look()).error).toContain('m cannot take the spare /dev/c: /dev/c holds an ext4');
-    expect(machine.legs).toBe('a b d');
+    expect(machine.legs).toBe('a d b');
     expect(machine.declared).toMatch(/"\/dev\/d",\n]\nlog.*\nspares = \[\n {2}"\/dev\/c",\n]/);
   });
 

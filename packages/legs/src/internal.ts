@@ -157,7 +157,7 @@ export { CopyTracker, newestRoster, type SeenCopy } from './log-devices/copy-tra
 export { ImageContent } from './log-devices/image-content.js';
 export { judgeLocalImage, outdatedRefusal } from './log-devices/outdated-log.js';
 export { legName, OUTDATED_LOG, UNREADABLE_LOG, untrustedImageMessage } from './messages.js';
-export { areReadLast, legReadNext, withStaleSecond } from './read-order.js';
+export { areReadLast, inReadOrder, legReadNext, withStaleSecond } from './read-order.js';
 export {
   BY_KERNEL,
   completePlacesOf,

@@ -11,6 +11,16 @@ export function withStaleSecond<Leg>(legs: readonly Leg[], isComplete: (leg: Leg
   return [...legs.slice(0, 1), ...others.filter((leg) => !isComplete(leg)), ...others.filter(isComplete)];
 }
 
+/** As {@link withStaleSecond}, unless their order may be all that tells two legs apart. */
+export function inReadOrder<Leg>(
+  legs: readonly Leg[],
+  identityOf: (leg: Leg) => string | null | undefined,
+  isComplete: (leg: Leg) => boolean,
+): Leg[] {
+  const identities = new Set(legs.flatMap((leg) => identityOf(leg) ?? []));
+  return identities.size === legs.length ? withStaleSecond(legs, isComplete) : [...legs];
+}
+
 /** Whether the kernel reads `targets` only after all `sources` have failed. Both are places in the table. */
 export const areReadLast = (targets: readonly number[], sources: readonly number[]): boolean =>
   targets.every((target) => target > 0 && sources.every((source) => source === 0 || source > target));

@@ -136,6 +136,14 @@ describe.each([1, 3])('a group of %i', (nodes) => {
     expect(group.step()).toEqual(['record Ba|']);
   });
 
+  it('puts a returned leg behind the first, unless only the order tells the legs apart', () => {
+    const [named, nameless] = [new Group('AB|c', nodes), new Group('AB|c', nodes)];
+    for (const leg of nameless.record.legs?.used ?? []) Object.assign(leg, { identity: null });
+    for (const group of [named, nameless]) group.allReach('c');
+    expect(named.change()).toContain('record AcB|');
+    expect(nameless.change()).toContain('record ABc|');
+  });
+
   it('gives up a leg that keeps failing, and says so once', () => {
     const group = new Group('AB', nodes);
     const returns: string[][] = [];

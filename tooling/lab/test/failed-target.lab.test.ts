@@ -1,7 +1,7 @@
 import type { DaemonStatus } from '@dmlog/control';
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
-import { disk } from '../src/index.js';
+import { disk, type Machine } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { DATA_AT, LabelledRig, withoutReloads } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
@@ -19,6 +19,13 @@ const writeAt = (position: number): string =>
 
 const readOf = (device: string): string =>
   `dd if=/dev/mapper/${device} bs=4k count=1 iflag=direct skip=${UNCOPIED / BLOCK.length}`;
+
+async function putTargetLast(machine: Machine): Promise<void> {
+  const input = (await machine.run('dmsetup table m')).stdout
+    .replace(/userspace (\d+) (.*) sync /, (_, count, args) => `userspace ${count - 1} ${args} `)
+    .replace(/(\S+ 0) (\S+ 0) 1 handle_errors/, '$2 $1 1 handle_errors');
+  await machine.run('dmsetup load m && dmsetup resume --noflush m', { input });
+}
 
 const KINDS = ['bare', 'labelled'] as const;
 type Kind = (typeof KINDS)[number];
@@ -91,16 +98,17 @@ describe.for(KINDS)('a %s mirror starts in a rebuild', (kind) => {
   });
 });
 
-describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
+describe.for([...KINDS, 'hand-written'] as const)('a %s table loses the target of a rebuild', (kind) => {
   it('both sources are complete after the drop, and the first may die', async () => {
-    const { rig, machine, legsWithBlockAt } = await beginRebuild(kind);
+    const { rig, machine, legsWithBlockAt } = await beginRebuild(kind === 'labelled' ? kind : 'bare');
+    if (kind === 'hand-written') await putTargetLast(machine);
     const written = () => vi.waitFor(() => machine.run('test -e /run/written'), SLOW);
     await withoutReloads(machine, async () => {
       await rig.kill('c');
       await machine.run(`(${writeAt(UNCOPIED)} && touch /run/written) >/dev/null 2>&1 &`);
-      const reached = kind === 'bare' ? ['a'] : ['a', 'b'];
+      const reached = kind === 'hand-written' ? ['a'] : ['a', 'b'];
       await expect.poll(() => legsWithBlockAt(UNCOPIED), SLOW).toEqual(reached);
-      if (kind === 'bare') await written();
+      if (kind === 'hand-written') await written();
     });
     await written();
     await rig.daemon.process.waitFor('IS DEAD', SLOW.timeout);
@@ -112,7 +120,9 @@ describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
     expect(legsWithBlockAt(0)).toEqual(['b']);
     await machine.powerCut();
   });
+});
 
+describe.for(KINDS)('a %s mirror loses the target of a rebuild', (kind) => {
   it('with direct reads both sources take a write, and no read beside it reaches the target', async () => {
     const { rig, machine, legsWithBlockAt } = await beginRebuild(kind, writeAt(UNCOPIED), '--direct-reads');
     const next = UNCOPIED + BLOCK.length;

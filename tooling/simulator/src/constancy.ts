@@ -11,7 +11,7 @@ export class Constancy {
   readonly #devices: readonly Device[];
   readonly #logsOf: (device: Device) => readonly DirtyLog[];
   readonly #replicasOf: (device: Device) => readonly Replica[];
-  /** Once all of them were live at the same time, with everything in sync. */
+  /** Once all of them were live at the same time, with everything in sync, and no reload due. */
   #isReached = false;
 
   constructor(
@@ -43,7 +43,7 @@ export class Constancy {
     if (device.kernel.live === null || device.kernel.suspended) return false;
     // What a node has recovered it may not have told yet: the group's opinion counts.
     for (const { state } of this.#replicasOf(device))
-      if (state === null || state.inSyncCount < state.regionCount) return false;
+      if (state === null || state.inSyncCount < state.regionCount || state.needReload.size > 0) return false;
     return this.#logsOf(device).some((log) => {
       const { state, inSyncCount, regionCount } = log.summary();
       return state === 'live' && inSyncCount === regionCount;

@@ -46,7 +46,7 @@ const OPEN = {
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',
   'failed-target':
-    "In a local bare mirror, only the first leg is complete after a rebuild's target has failed. Reads fail if that leg dies too.",
+    "If a hand-written local table has a rebuild's target last, only its first leg is complete after that target has failed. Reads fail if that leg dies too.",
   'unrecorded-legs':
     'With a log in memory, or nameless or stacked legs, I/O fails if the first leg dies during a resync.',
 } as const;

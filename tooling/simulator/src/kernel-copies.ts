@@ -13,11 +13,12 @@ export const KERNEL_COPIES: readonly Mutation[] = [
   UNKEPT_REFUSAL,
   change('daemon/src/cluster/resync/shared-copier.ts', 'suitsCopier(parameters);', 'false;'),
   change('cluster/src/node/clustered-log.ts', 'this.replica.controls.readsAnyLeg || ', ''),
-  change('tooling/simulator/src/dead-legs/harm.ts', 'isTarget && !this.#isClustered', 'isTarget'),
+  change('tooling/simulator/src/dead-legs/harm.ts', 'isTarget && !this.readsTargetsLast', 'isTarget'),
+  change('tooling/simulator/src/dead-legs/sound-legs.ts', 'if (readsTargetsLast) return false;', ''),
   change(
     'tooling/simulator/src/dead-legs/harm.ts',
     'this.#mayRebuild = true;',
-    'this.#mayRebuild = true; this.#isFirstAlone ||= this.#isClustered;',
+    'this.#mayRebuild = true; this.#isFirstAlone ||= this.readsTargetsLast;',
   ),
   change(
     'tooling/simulator/src/dead-legs/faults.ts',

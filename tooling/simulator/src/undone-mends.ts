@@ -57,8 +57,8 @@ export const UNNOTICED_REMOVAL = change(
 
 export const STALE_SHARED_LEGS_LAST = change(
   'legs/src/failover/state-machine.ts',
-  'now.record.holders == null ?',
-  'true ?',
+  '({ identity }) => identity, isComplete)',
+  '() => null, isComplete)',
 );
 
 export const UNREPAIRED_FIRST_LEG = change(

@@ -648,6 +648,29 @@ const STORY_SEEDS = [
   9_012_505_020,
   // A daemon that has handed over is still testing its legs, and one has lost its cache.
   9_008_401_022,
+  // The first leg of a bare cluster dies in a rebuild, and a node reads during the suspend, or out of the group.
+  4_206_510_030,
+  8_110_510_002,
+  // The other source then fails a read of the copier, and works again.
+  4_206_510_025,
+  // Only a starting node is left for a drop, and the leg that would stay is dead.
+  9_203_510_036,
+  // A node that is halted for a growth loses its state, before or after the longer log is recorded.
+  8_110_420_006, 9_210_420_061,
+  // The founder's daemon dies before another node has its state. The reloads for that are still due at a later death.
+  4_200_000_713,
+  // A comparison after a restart meets a failed write of the third leg. The other two stay complete.
+  9_409_510_556,
+  // A bare table has a dead, stale leg first, and a pulled one last. Reads reach the leg between them.
+  9_409_000_790,
+  // The kernel reconnects for a table that is only loaded, beside the live one.
+  9_409_000_721,
+  // The last leg of a resync dies, and the state is lost. Its letter keeps reads away, so both others stay complete.
+  9_309_000_035,
+  // A restarted daemon is asked for the sync count by a replaced table.
+  9_511_000_024,
+  // A kernel without `handle_errors` writes one leg after a failed fsync. The daemon asks for a resync.
+  9_501_000_542,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

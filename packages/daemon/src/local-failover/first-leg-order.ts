@@ -4,6 +4,7 @@ import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import {
   failedInTable,
   hasSameDevices,
+  inReadOrder,
   legsOfRecord,
   legsWithout,
   type SeenLeg,
@@ -18,11 +19,14 @@ import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { failsTest, isReadable } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
-/** Rule: stale legs are read last. A bare mirror keeps its order, which may be all that tells its legs apart. */
-export const inTableOrder = <Leg extends Pick<RecordedLeg, 'staleSince'>>(
+/** Rule: stale legs are read last. */
+export const inTableOrder = <Leg extends Pick<RecordedLeg, 'identity' | 'staleSince'>>(
   { labelled }: WatchedMirror,
   legs: readonly Leg[],
-): readonly Leg[] => (labelled === undefined ? legs : withStaleSecond(legs, isComplete));
+): readonly Leg[] =>
+  labelled === undefined
+    ? inReadOrder(legs, ({ identity }) => identity, isComplete)
+    : withStaleSecond(legs, isComplete);
 
 /** Returns the reload that puts a complete leg first. Null: no such leg is present. */
 export async function planCompleteFirst(

@@ -168,7 +168,7 @@ export class LegChanger {
     const device = next && (await this.abandoned.deviceOf(run, uuid, false));
     if (next === null || device === null || watch.isSuspect || watch.mirror !== mirror) return null;
     const legs = next.used.map((leg) => found.get(leg.id) ?? leg);
-    const back = legs.slice(recorded.inTable);
+    const back = without(legs, legsOfRecord(recorded).used);
     const reload: Reload = async (verify) =>
       !watch.isSuspect &&
       reloadWithLegs(run, device, uuid, inTableOrder(mirror, legs), () =>

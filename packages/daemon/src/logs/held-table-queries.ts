@@ -166,14 +166,17 @@ export class HeldTableQueries {
 
   /**
    * Whether the kernel would fail on a dead leg, and then ask again for a later one. A labelled leg is read that early
-   * only if it was complete when the table was loaded, and the table has taken no write since.
+   * only if it was complete when the table was loaded, and the table has taken no write since. A bare leg may be
+   * stale, so it must be gone for good.
    */
   async #readsDeadLeg(region: number, others: readonly boolean[]): Promise<boolean> {
-    const { labelled } = this.#table;
+    const { labelled, legs, uuid } = this.#table;
     const place = legReadNext(this.#seen);
     const hasLater = others.some((isCurrent, at) => isCurrent && at + 1 < place);
-    const leg = hasLater ? (await labelled?.survey().catch(() => null))?.[place] : undefined;
-    return leg !== undefined && !(await this.#isReadable(leg, region));
+    if (!hasLater) return false;
+    const leg = (await (labelled?.survey() ?? legs?.survey?.(uuid))?.catch(() => null))?.[place];
+    if (leg === undefined) return false;
+    return labelled === undefined ? leg.isPulled === true : !(await this.#isReadable(leg, region));
   }
 
   async #isReadable({ deviceNumber, offsetSectors }: SurveyedLeg, region: number): Promise<boolean> {

@@ -87,8 +87,7 @@ export class OnDemandRebuild {
     this.isDeciding = true;
     if (hasSource && this.#init.isBypassed?.() === true) return this.#allow(regions);
     const targets = this.failed.filter((place) => !sources.includes(place));
-    const needsLetters = hasSource ? areReadLast(targets, sources) : !sources.includes(0);
-    const readsLetters = needsLetters && regions.length > 0;
+    const readsLetters = (hasSource || !sources.includes(0)) && regions.length > 0;
     if (readsLetters && (await this.#init.endsEarlierIo?.()) === false) return null;
     const seen = readsLetters ? await this.#readLetters() : [];
     const stale = [...seen.keys()].filter((place) => place > 0 && !sources.includes(place));
@@ -96,7 +95,8 @@ export class OnDemandRebuild {
     const next = legReadNext(seen);
     // Once a leg has failed, the kernel holds each write to a region that is out of sync (dm-raid1.c, do_writes).
     if (hasSource ? stale.includes(next) : next !== 0) return { mode: ResyncMode.KERNEL, legs: this.failed };
-    const needsCopy = !areReadLast(stale, sources) || (next === 0 && !sources.includes(0));
+    const readable = stale.filter((place) => seen[place]?.health === 'A');
+    const needsCopy = !areReadLast(readable, sources) || (next === 0 && !sources.includes(0));
     if (hasSource && needsCopy) return this.#end(true, sources, targets);
     return this.#allow(regions);
   }

@@ -13,7 +13,7 @@
  */
 
 import { isComplete } from '@dmlog/log/internal';
-import { withStaleSecond } from '../read-order.js';
+import { inReadOrder } from '../read-order.js';
 import {
   type FlapState,
   LEG_PROBE_MS,
@@ -282,8 +282,8 @@ function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation, 
   if (isReady && sectors === undefined) {
     if (regions === null) return commit(draft, { id, next });
     draft.effects.push({ kind: 'dirty', regions });
-    // Rule: stale legs are read last. Bare mirrors keep the order that their hand-written tables may have.
-    const used = now.record.holders == null ? next.used : withStaleSecond(next.used, isComplete);
+    // Rule: stale legs are read last.
+    const used = inReadOrder(next.used, ({ identity }) => identity, isComplete);
     draft.change = { phase: 'dirtying', id, next: { ...next, used } };
   } else if (nowMs >= change.untilMs) {
     draft.change = null;

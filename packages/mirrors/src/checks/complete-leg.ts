@@ -1,6 +1,6 @@
 import { currentBoot } from '@dmlog/block-device/internal';
 import { staleReason } from '@dmlog/legs';
-import { OUTDATED_LOG } from '@dmlog/legs/internal';
+import { inReadOrder, OUTDATED_LOG } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import { orderLegs, withNewLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
@@ -25,7 +25,11 @@ export function startOrder(
   const recorded = saved === null ? record : withNewLegs(saved, known);
   if (recorded === null || known.length < legs.length) return typed;
   const found = orderLegs(recorded, known, currentBoot());
-  if (found.order !== null) return found.order.map((i) => legs[i] as ProbedDevice);
+  const isComplete = (i: number): boolean => found.standings[i] === 'complete';
+  if (found.order !== null)
+    return inReadOrder(found.order, (i) => known[i]?.identity, isComplete).map(
+      (i) => legs[i] as ProbedDevice,
+    );
   if (hasNoCompleteLeg(recorded)) throw unsafeStart(NO_COMPLETE_LEG);
   throw unsafeStart(staleReason(known, found));
 }

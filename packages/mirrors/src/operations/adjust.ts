@@ -17,8 +17,9 @@ import {
   withLegs,
 } from '@dmlog/device-mapper';
 import { hasDirectReads, hasLogCopies, logDeviceOf, standInPath } from '@dmlog/device-mapper/internal';
+import { inReadOrder } from '@dmlog/legs/internal';
 import type { FoundLeg } from '@dmlog/log';
-import { orderLegs, sourceFirst } from '@dmlog/log/internal';
+import { isComplete, orderLegs, sourceFirst } from '@dmlog/log/internal';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { requireFit, requireRoom } from '../checks/device-fit.js';
 import type { KnownLegs } from '../checks/known-legs.js';
@@ -317,8 +318,8 @@ async function planLegs(
   // A leg that is away keeps its place until another one is declared: the daemon takes it back.
   const isWaiting = others.length === 0 && declared.length < paths.length;
   const removed = isWaiting ? [] : live.filter(({ device }) => !kept.some((leg) => leg.device === device));
-  const isComplete = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === paths.length;
-  const missing = isComplete ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
+  const isWhole = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === paths.length;
+  const missing = isWhole ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
   return { kept, added, returned, removed, forgotten: missing.map((leg) => leg.name) };
 }
 
@@ -347,7 +348,7 @@ async function sourcesOf(name: string, { dmsetup }: MirrorEnvironment): Promise<
   return legs.flatMap(({ device, health }) => (health === 'A' ? device : []));
 }
 
-/** A leg that has all data comes first. @throws CommandFailure where none would be left. */
+/** A leg that has all data comes first, and stale legs follow it. @throws CommandFailure where none would be left. */
 function inOrder(
   name: string,
   { kept, added, returned }: LegsPlan,
@@ -365,10 +366,16 @@ function inOrder(
       `no leg that ${name} would keep has all data: wait until it is in sync (dmlogctl wait ${shellQuote(name)}), then try again; nothing was changed`,
     );
   }
-  return [...ordered, ...[...returned, ...added].map(placeOf)].map(({ device, offsetSectors }) => ({
-    device,
-    offsetSectors,
-  }));
+  const legs = [...ordered, ...[...returned, ...added].map((found) => ({ ...placeOf(found), found }))];
+  const complete = record?.devices.filter(isComplete).map(({ identity }) => identity);
+  const hasAllData = ({ found }: (typeof legs)[number]): boolean =>
+    kept.some((leg) => leg.found === found) && complete?.includes(found.leg?.identity ?? null) !== false;
+  return inReadOrder(legs, ({ found }) => found.leg?.identity, hasAllData).map(
+    ({ device, offsetSectors }) => ({
+      device,
+      offsetSectors,
+    }),
+  );
 }
 
 const placeOf = ({ number }: ProbedDevice): TableLeg => ({ device: number, offsetSectors: 0 });

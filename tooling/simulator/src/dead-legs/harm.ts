@@ -20,16 +20,14 @@ export class Harm {
   /** A leg has come back or was added. */
   #mayRebuild = false;
   /**
-   * In a local bare mirror the kernel may write the first leg alone once a rebuild's target has failed. Until the reload
+   * Under a hand-written table the kernel may write the first leg alone once a rebuild's target has failed. Until the reload
    * it waits for an answer about uncopied regions, and "in sync" would let it read them from that target.
    */
   #isFirstAlone = false;
-  readonly #isClustered: boolean;
-  readonly #readsTargetsLast: boolean;
+  readonly readsTargetsLast: boolean;
 
-  constructor(isClustered: boolean, readsTargetsLast = false) {
-    this.#readsTargetsLast = readsTargetsLast;
-    this.#isClustered = isClustered;
+  constructor(readsTargetsLast: boolean) {
+    this.readsTargetsLast = readsTargetsLast;
   }
 
   get sound(): readonly Disk[] {
@@ -57,7 +55,7 @@ export class Harm {
   hit(disk: Disk): void {
     const isTarget = this.#mayRebuild && !this.#sound.includes(disk);
     this.#sound = this.soundWithout(disk);
-    if (!this.#readsTargetsLast) this.#isFirstAlone ||= isTarget && !this.#isClustered;
+    this.#isFirstAlone ||= isTarget && !this.readsTargetsLast;
   }
 
   noteRebuild(): void {

@@ -22,8 +22,9 @@ import {
   withLogOn,
   withNeedsLog,
 } from '@dmlog/device-mapper/internal';
+import { withStaleSecond } from '@dmlog/legs/internal';
 import { type ImageRecord, readImageRecord } from '@dmlog/log';
-import { orderLegs } from '@dmlog/log/internal';
+import { isComplete, orderLegs } from '@dmlog/log/internal';
 import { withPluggedLegs } from '@dmlog/mirrors/internal';
 import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
@@ -35,6 +36,7 @@ import { Disk, type DiskPath } from './disk.js';
 import { DmsetupError, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import type { Host } from './host.js';
 import type { Mapper } from './mapper.js';
+import { ordersBareLegs } from './parameters.js';
 import { READS_NAME } from './read-device.js';
 import { ROUTES_NAME } from './routes-device.js';
 import type { Site } from './site.js';
@@ -230,7 +232,11 @@ export class LegOperator {
         paths.push(mapper.pathTo(disk) as DiskPath);
       }
       ledger.copyAll();
-      const numbers = paths.map(({ number }) => number);
+      const complete = record?.devices.filter(isComplete).map(({ name }) => name);
+      const hasAllData = ({ disk }: DiskPath): boolean =>
+        kept.some(({ path }) => path.disk === disk) && complete?.includes(disk?.name ?? '') !== false;
+      const isOrdered = ordersBareLegs(this.#site.parameters) && !byHand;
+      const numbers = (isOrdered ? withStaleSecond(paths, hasAllData) : paths).map(({ number }) => number);
       const line = this.#line(mapper, numbers, !byHand, true);
       await reloadDevice(mapper.dmsetup, device, (lines) => [
         hasCoreLog(lines) ? withLogOn(line, null) : line,

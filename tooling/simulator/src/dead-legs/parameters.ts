@@ -1,3 +1,4 @@
+import { playsSeries } from '../excuses.js';
 import { familyOf, isHarsh, isInBand, listsNodes, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
@@ -106,6 +107,13 @@ export const keepsAllLegs = (world: LegParameters): boolean =>
   world.haveIdentities &&
   !world.hasStackedLegs &&
   (world.logFaultRate === 0 || world.needsLog === true);
+
+/** As dmlogctl does, the operator puts stale legs directly behind the first. Earlier series keep their course. */
+export const ordersBareLegs = (world: LegParameters): boolean => world.haveIdentities && playsSeries(92);
+
+/** Each table has its legs in that order. clusterd replaces one that has not. */
+export const readsTargetsLast = (world: LegParameters): boolean =>
+  world.clustered || (ordersBareLegs(world) && keepsAllLegs(world) && !world.startsByHand);
 
 type ReadParameters = Pick<
   LegParameters,

@@ -18,7 +18,8 @@ export function mayLoseBlock(site: Site, region: number): boolean {
 export function mayFailIo(site: Site, { isWrite }: Bio, [first, ...others]: readonly DiskPath[]): boolean {
   if ('layout' in site.parameters) return false;
   if (!recordsLegs(site)) return excuse('unrecorded-legs');
-  const { sound, isFirstAlone } = site.harm;
+  const { sound, isFirstAlone, readsTargetsLast } = site.harm;
+  if (readsTargetsLast) return false;
   const isHarmed = (path?: DiskPath): boolean =>
     path?.isStandIn === false && !sound.some((disk) => disk === path.disk);
   const hasFailedTarget = others.some((path) => isHarmed(path) && (isFirstAlone || !path.works));

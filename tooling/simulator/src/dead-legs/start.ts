@@ -2,10 +2,12 @@
 
 import type { NamedLeg } from '@dmlog/block-device/internal';
 import { chooseLegs, recordWithout } from '@dmlog/legs';
+import { withStaleSecond } from '@dmlog/legs/internal';
 import { type ImageRecord, writeImageRecord } from '@dmlog/log';
 import { isComplete, orderLegs } from '@dmlog/log/internal';
 import { excuse } from '../excuses.js';
 import type { Disk, DiskPath } from './disk.js';
+import { ordersBareLegs } from './parameters.js';
 import type { Site } from './site.js';
 
 /** What a command knows when it begins. */
@@ -81,7 +83,10 @@ export function prepareStart(site: Site, survey: Survey): Start {
     coverage.saw('boot with a leg missing');
     writeImageRecord(logDisk.media, next);
   }
-  return { legs: order.flatMap((i) => legs[i] ?? []) };
+  const places = ordersBareLegs(parameters)
+    ? withStaleSecond(order, (i) => standings[i] === 'complete')
+    : order;
+  return { legs: places.flatMap((i) => legs[i] ?? []) };
 }
 
 /** The recorded legs that this node can read. The last one stands twice in the place of a missing one. */

@@ -24,7 +24,7 @@ import { LinkFaults } from './link-faults.js';
 import { LostCaches } from './lost-caches.js';
 import { networkOf } from './network.js';
 import { LegOperator } from './operator.js';
-import { describeLegWorld, type LegParameters, legParametersOf } from './parameters.js';
+import { describeLegWorld, type LegParameters, legParametersOf, readsTargetsLast } from './parameters.js';
 
 /** Steps for each node within which a goal must be reached after the faults (I3). */
 const GOAL_STEPS_MAX = 7900;
@@ -101,7 +101,7 @@ export class LegWorld implements FaultSite {
     this.#growth = this.parameters.firstRegionCount === undefined ? null : new SharedGrowth(this);
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
-    this.harm = new Harm(clustered);
+    this.harm = new Harm(readsTargetsLast(this.parameters));
     this.harm.sawWhole(this.disks.slice(0, 1));
   }
 
@@ -391,6 +391,9 @@ export class LegWorld implements FaultSite {
       );
       if (out !== undefined) return `node ${nodeId} goes on without ${out.name}`;
       if (kernel.live?.inSync !== true || kernel.live.legFailure) return `node ${nodeId} is not in sync`;
+      const hidesFailure = !parameters.handlesErrors && kernel.live.hash.flushFailure;
+      if (hidesFailure && host.daemon?.running?.status().logs.some(({ needsTable }) => needsTable !== null))
+        return `the daemon of node ${nodeId} asks for a resync`;
       if (host.hasLostState) return `node ${nodeId} has not reloaded since it lost its state`;
       if (host.distrustsLog) return `node ${nodeId} does not believe the log device`;
     }

@@ -225,8 +225,8 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 807_551_661,
     on: 'labels',
     file: 'packages/daemon/src/logs/held-table-queries.ts',
-    find: 'const leg = hasLater',
-    replace: 'const leg = false',
+    find: 'if (!hasLater) return false;',
+    replace: 'return false;',
   },
   {
     name: 'stale leg: legs change while a node resumes without its daemon',

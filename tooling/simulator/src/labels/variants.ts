@@ -223,7 +223,7 @@ export const STALE_LEGS_LAST = [
     "old?.identity && state !== 'missing'",
     "old?.identity && state === 'complete'",
   ),
-  change('tooling/simulator/src/dead-legs/harm.ts', 'if (!this.#readsTargetsLast) ', ''),
+  change('tooling/simulator/src/labels/world.ts', 'new Harm(true)', 'new Harm(parameters.clustered)'),
   change(
     'tooling/simulator/src/dead-legs/sound-legs.ts',
     "if ('layout' in site.parameters) return false;",

@@ -100,7 +100,7 @@ export class LabelWorld implements FaultSite {
     this.#options = options;
     this.story = options.story;
     this.parameters = parameters;
-    this.harm = new Harm(parameters.clustered, !parameters.clustered);
+    this.harm = new Harm(true);
     this.random = random;
     drawFrom(random.next);
     setWorldClock(() => this.nowMs);
