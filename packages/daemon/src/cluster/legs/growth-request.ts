@@ -11,10 +11,11 @@ export async function requestGrowth(coordinator: LegCoordinator, sectors: number
   const { growth, reports } = coordinator;
   if (growth.isUnderWay || growth.isRequested || requestedSectors(reports.values()) > 0)
     return 'another change is under way';
-  if (sectors === growth.sectors) return null;
   if (sectors < growth.sectors) return `it has ${growth.sectors} sectors, and data would be cut off`;
   const { directive } = coordinator;
+  // Outside the group, this may be the length of a table that is only loaded.
   if (directive === null) return 'this node has no quorum, or has not caught up';
+  if (sectors === growth.sectors) return null;
   // An older writer would grant the growth of a labelled mirror, and could not record it.
   const obstacle = directive.legs && whyNotGrow(sectors, directive.legs, coordinator);
   if (obstacle != null && coordinator.devices.labelled !== undefined) return obstacle;
