@@ -671,6 +671,14 @@ const STORY_SEEDS = [
   9_511_000_024,
   // A kernel without `handle_errors` writes one leg after a failed fsync. The daemon asks for a resync.
   9_501_000_542,
+  // Such a kernel writes under a table that is refused for its stale first leg.
+  9_601_000_190,
+  // A node loses its state in a growth, and knows only the loaded table when the operator asks again.
+  9_710_420_044,
+  // A node loses its state during `up`, and the other node drops its first leg. The mirror opens after the reload.
+  9_710_510_179,
+  // A disk dies before a clustered mirror has ever started.
+  9_703_000_265,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

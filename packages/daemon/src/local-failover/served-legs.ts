@@ -9,7 +9,7 @@ import {
   ReplyKind,
   type SyncMode,
 } from '@dmlog/log';
-import type { ImageSubject } from '@dmlog/log/internal';
+import type { ImageDoubt, ImageSubject } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { type WriteCounters, writeCountersOf } from '../devices/earlier-writes.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
@@ -27,6 +27,11 @@ import { SurvivorCheck, type SurvivorProbe } from './survivor-check.js';
 import { SyncCount } from './sync-count.js';
 import { TableFacts } from './table-facts.js';
 import type { WatchedMirror } from './watched-mirror.js';
+
+const UNLOGGED_WRITES: ImageDoubt = {
+  reason: 'the previous table was refused, and took writes all the same because it lacks handle_errors',
+  copies: true,
+};
 
 export interface ServedLegsInit extends LateAnswers {
   readonly uuid: string;
@@ -312,7 +317,9 @@ export class ServedLegs implements WatchedMirror {
       isReload: previous() !== null,
       followsFailure: previous()?.log.summary().needsTable === 'lost-writes',
     });
-    return { ...subject, doubt, recordsResync: true };
+    const isUnlogged =
+      doubt === null && this.labelled === undefined && previous()?.hasUnloggedWrites === true;
+    return { ...subject, doubt: isUnlogged ? UNLOGGED_WRITES : doubt, recordsResync: true };
   }
 
   /** A write to the log device has ended. */

@@ -325,6 +325,10 @@ export class ServedLog implements Served, IoTable {
     );
   }
 
+  get hasUnloggedWrites(): boolean {
+    return this.#mirrorLegs.facts.hasWrongFirst && this.legs?.hidesFailures?.() === true;
+  }
+
   get endCheck(): 'sure' | 'unsure' | null {
     return this.#mirrorLegs.survivors?.outcome ?? null;
   }

@@ -255,6 +255,8 @@ export interface Served {
   readonly caughtUpLegs?: readonly string[];
   /** This bare table had the wrong leg first, and the kernel has held its writes for the next one. */
   readonly hasHeldWrites?: boolean;
+  /** The table was refused, but lacks `handle_errors`. Its kernel has written regions that the image calls clean. */
+  readonly hasUnloggedWrites?: boolean;
   /** After this log's DTR: the logs of the mirror's earlier tables, whose DTR found no daemon. */
   readonly orphans?: readonly Served[];
   /** Another log was resumed on this log's device. False: the other log must not read the image yet. */

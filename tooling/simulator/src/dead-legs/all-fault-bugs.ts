@@ -333,4 +333,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: ' || this.isGuessed;',
     replace: ';',
   },
+  {
+    name: 'the image is trusted after a refused table without handle_errors',
+    seed: 9_601_000_190,
+    on: 'dead legs',
+    file: 'packages/daemon/src/local-failover/served-legs.ts',
+    find: 'isUnlogged ? UNLOGGED_WRITES : doubt',
+    replace: 'doubt',
+  },
 ];

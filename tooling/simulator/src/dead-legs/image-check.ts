@@ -1,16 +1,18 @@
 import { readImageRecord } from '@dmlog/log';
+import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import { BLOCKS } from '../legs.js';
 import type { Disk } from './disk.js';
-import type { Site } from './site.js';
+import type { FaultSite } from './faults.js';
 
 /** I1: where legs differ, or could after a power cut, the image says so, or no start would trust it. */
 export class ImageCheck {
-  readonly #site: Site;
+  readonly #site: FaultSite;
   /** The legs that the image names, as of a version of the log device. */
   #recorded = { version: -1, names: [] as string[] };
+  #refusedBy: object | null | undefined;
 
-  constructor(site: Site) {
+  constructor(site: FaultSite) {
     this.#site = site;
   }
 
@@ -25,10 +27,23 @@ export class ImageCheck {
         return coverage.saw(
           `${parameters.clustered ? 'cluster' : 'local mirror'} wrote without its log device`,
         );
+      if (this.#awaitsNextTable()) return;
       throw new SimulationFailure('I1', 'the legs differ, and a start would trust the clean image', {
         region,
       });
     }
+  }
+
+  /** Without `handle_errors` a refused table writes unlogged. Only that daemon has the next table copy everything. */
+  #awaitsNextTable(): boolean {
+    const { hosts, parameters, ledger } = this.#site;
+    const [host] = hosts;
+    if (parameters.handlesErrors || host === undefined) return false;
+    const { kernel, mapper, daemon } = host;
+    if (kernel.live?.logFailure === true) this.#refusedBy = daemon;
+    if (this.#refusedBy === undefined || !excuse('no-handle-errors')) return false;
+    ledger.isPastLimit = daemon !== this.#refusedBy;
+    return ledger.isPastLimit || kernel.live?.logFailure === true || mapper.isBusy;
   }
 
   get #legs(): Disk[] {

@@ -104,6 +104,18 @@ export class LegOperator {
     }
   }
 
+  /** A clustered mirror that has never started needs all its disks. */
+  declareNewDisks(hosts: readonly Host[]): void {
+    const { disks } = this.#site;
+    if (hosts.some(({ mapper }) => mapper.exists)) return;
+    for (const [at, { state }] of disks.entries()) {
+      if (state !== 'dead') continue;
+      const disk = this.newDisk();
+      disks[at] = disk;
+      for (const { mapper } of hosts) mapper.plug(disk);
+    }
+  }
+
   newDisk(content = EMPTY): Disk {
     const { regionCount, haveCaches } = this.#site.parameters;
     return new Disk(`disk${++this.#bought}`, regionCount, content, haveCaches);

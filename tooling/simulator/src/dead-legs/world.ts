@@ -2,7 +2,7 @@ import type { SimulatedNetwork } from '@dmlog/cluster';
 import { imageBytes } from '@dmlog/log';
 import { Coverage } from '../coverage.js';
 import { drawFrom } from '../drawn-crypto.js';
-import { excuse } from '../excuses.js';
+import { excuse, playsSeries } from '../excuses.js';
 import { asFailure, SimulationFailure } from '../failure.js';
 import { FLUSH } from '../kernel/bio.js';
 import { BLOCKS, EMPTY } from '../legs.js';
@@ -257,6 +257,9 @@ export class LegWorld implements FaultSite {
     if (!mapper.exists && host.awaitsFencing) return;
     if (mapper.isBusy) return;
     const isMade = mapper.exists && !mapper.lacksOuter;
+    // `up` ends only when clusterd has verified the table.
+    const { clustered, startsByHand } = this.parameters;
+    if (isMade && host.hasLostState && clustered && !startsByHand && playsSeries(97)) return;
     if (isMade && !kernel.suspended) {
       mapper.isOpen = true;
       this.#readAll(host);
@@ -331,6 +334,7 @@ export class LegWorld implements FaultSite {
 
   /** The operator does what no daemon can. */
   async #help(host: Host): Promise<void> {
+    if (this.parameters.clustered && host.record === null) this.operator.declareNewDisks(this.hosts);
     if (!host.mapper.isOpen || host.mapper.isBusy) return;
     // No reload finds a nameless disk that was plugged again. If the mirror needs it, only a new start helps.
     const isStranded = !this.parameters.haveIdentities && host.mapper.table?.paths[0]?.disk === null;
