@@ -679,6 +679,8 @@ const STORY_SEEDS = [
   9_710_510_179,
   // A disk dies before a clustered mirror has ever started.
   9_703_000_265,
+  // Without a witness: a node loses its group engine, its only peer crashes before it is back, and a leg dies.
+  9_812_420_132,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -272,6 +272,7 @@ export class LabelWorld implements FaultSite {
   async #step(sleepMsMax = SLEEP_MS_MAX): Promise<void> {
     const { hosts, ledger } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
+    for (const host of hosts) host.wasCutOff ||= host.isCutOff;
     if (this.#links !== null) await this.#links.step();
     if (this.#hasUnfencedNode && this.random.chance(this.parameters.fenceChance)) this.#faults.fence();
     await this.#move(sleepMsMax);
