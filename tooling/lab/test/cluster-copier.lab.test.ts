@@ -66,7 +66,7 @@ describe('a rebuild in a cluster', () => {
     await onAll((rig) => spoil(rig, 'b', 7 * 2048 + 900));
     await limit(0);
     await nodes[0].ctl('leg add m /dev/mapper/c --force');
-    await whole('a', 'b', 'c');
+    await whole('a', 'c', 'b');
     expect([disks.a, disks.b, disks.c].map((leg) => leg.read().equals(data))).toEqual([true, true, true]);
     const rewritten = nodes.flatMap(({ singled }) => singled.lines().flatMap(({ leg }) => leg ?? []));
     expect(rewritten).toEqual(['a']);
@@ -84,7 +84,7 @@ describe('a rebuild in a cluster', () => {
     disks.c.randomize(3);
     for (const leg of ['a', 'b'] as const) await onAll((rig) => spoil(rig, leg, 5000));
     await nodes[0].ctl('leg add m /dev/mapper/c --force');
-    await whole('a', 'b', 'c');
+    await whole('a', 'c', 'b');
     expect(regionsThatDiffer(disks.a, disks.c, 4096, 4096)).toEqual([625]);
     expect(await lost()).toEqual([{ sector: 5000, sectors: 8 }]);
     // Each node has bad sectors of its own, and only its own write mends them.
@@ -99,7 +99,7 @@ describe('a rebuild in a cluster', () => {
     disks.c.randomize(4);
     await limit(1);
     await nodes[0].ctl('leg add m /dev/mapper/c --force --no-wait');
-    await onAll((rig) => rig.becomes(/^a b c$/));
+    await onAll((rig) => rig.becomes(/^a c b$/));
     await onAll(({ machine, sectors }, i) =>
       machine.run(
         `dmsetup load c --table "0 ${sectors} flakey ${machine.device('c')} 0 0 3600 1 error_writes" && dmsetup resume c
@@ -111,7 +111,7 @@ describe('a rebuild in a cluster', () => {
       expect(leg.read(14 * MIB, 2 * MIB).equals(Buffer.alloc(2 * MIB))).toBe(true);
     await limit(0);
     await onAll((rig) => rig.heal('c'));
-    await whole('a', 'b', 'c');
+    await whole('a', 'c', 'b');
     expect(legsEqual(disks.a, disks.c)).toBe(true);
   });
 
@@ -121,7 +121,7 @@ describe('a rebuild in a cluster', () => {
     disks.c.randomize(2);
     await limit(1);
     await nodes[0].ctl('leg add m /dev/mapper/c --force --no-wait');
-    await onAll((rig) => rig.becomes(/^a b c$/));
+    await onAll((rig) => rig.becomes(/^a c b$/));
     const writers: Writer[] = [];
     for (const [i, rig] of nodes.entries())
       await rig.writeShare(writers, interleaved((4 * MIB) / BLOCK_BYTES, 2, i + 1), i + 1);

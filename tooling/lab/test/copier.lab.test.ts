@@ -161,7 +161,7 @@ it('a new leg is built from two legs that each have a bad sector, and both are m
   await spoil('a', 7 * 2048 + 8);
   await spoil('b', 7 * 2048 + 900);
   await rig.ctl('leg add m /dev/mapper/c --force');
-  await rig.becomes('a b c in sync');
+  await rig.becomes('a c b in sync');
   expect([await canRead('a'), await canRead('b')]).toEqual([true, true]);
   expect(disks.c.read().equals(data)).toBe(true);
   expect([disks.a, disks.b].map((leg) => legsEqual(leg, disks.c))).toEqual([true, true]);

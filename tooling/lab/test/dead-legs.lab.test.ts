@@ -78,7 +78,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   await next.becomes('a c in sync');
   await last.more(20);
   await next.heal('b');
-  await next.becomes('a c b in sync');
+  await next.becomes('a b c in sync');
   await last.end();
   await machine.run('dmsetup remove --retry m');
   expect((await machine.run('dmsetup ls')).stdout).not.toMatch('missing');
