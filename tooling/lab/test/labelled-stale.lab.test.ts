@@ -46,6 +46,44 @@ it('a node whose clusterd has missed the drop of a leg does not go on with that 
   expect(await refusal()).toBeNull();
 });
 
+it('a node that was fenced from the disks while its corosync was down does not go on with a dropped leg', async () => {
+  const disks = { a: shared('16M'), b: shared('16M'), c: shared('1M'), log: shared('1M') };
+  const cluster = await bootCluster(lab(), { machines: 2, twoNode: true, modules: MODULES, disks });
+  onTestFinished(() => cluster.powerCut());
+  const config = '[cluster]\nfencing = "manual"\n';
+  const rigs = await Promise.all(
+    cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b'], config)),
+  );
+  const [first, second] = rigs as [Rig, Rig];
+  onTestFailed(() => console.log(second.singled.process.output().slice(-6000)));
+  const log = async ({ singled }: Rig) => ((await singled.status()) as DaemonStatus).logs[0];
+  await first.ctl('create m /dev/mapper/a /dev/mapper/b --clustered');
+  await second.ctl('import m');
+  await second.ctl('wait m');
+
+  // As with fence_scsi, the node keeps running. It is idle, so it never notices that its paths were cut.
+  await cluster.node(2).killCorosync();
+  await expect.poll(async () => (await log(first))?.cluster?.unfenced, SLOW).toEqual([2]);
+  await Promise.all((['a', 'b'] as const).map(second.fail));
+  await first.ctl('fenced 2');
+  await first.fail('b');
+  await first.machine.run(`${writeAt(1)},sync`, { timeoutMs: SLOW.timeout });
+  await cluster.node(1).kill();
+  const before = disks.b.read(0, DATA_AT);
+  expect(disks.b.read(DATA_AT + (1 << 20), 1)[0]).toBe(0);
+
+  await second.heal('b');
+  await Promise.all([cluster.node(1).boot(), cluster.node(2).startCorosync()]);
+  await expect.poll(async () => (await log(second))?.cluster?.quorate, SLOW).toBe(true);
+  await expect.poll(async () => (await log(second))?.cluster?.refusal, SLOW).toContain('no witness shows');
+  const read = second.machine.run(readAt(1, 'm'), { timeoutMs: SLOW.timeout });
+  await second.ctl('status', false);
+  expect(disks.b.read(0, DATA_AT).equals(before)).toBe(true);
+
+  await second.heal('a');
+  expect((await read).stdout).toBe('y\ny\n');
+});
+
 it("I/O waits for a rebuild's source that fails with the runtime state and the witness", async () => {
   const [a, b] = [disk('16M'), disk('16M')];
   const rig = await LabelledRig.boot(lab(), { a, b, w: disk('2M') });

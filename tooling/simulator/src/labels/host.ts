@@ -20,7 +20,7 @@ export class LabelHost extends Host {
   command: DaemonProcess | null = null;
   /** The last `down`. */
   downCommand: DaemonProcess | null = null;
-  /** In this boot. A daemon that begins while its only peer is cut off counts as well. */
+  /** Since the mirror was last seen whole. A daemon that begins while its only peer is cut off counts as well. */
   wasCutOff = false;
   /** Until then no I/O of the mirror reaches a leg. */
   slowUntilMs = 0;

@@ -320,6 +320,7 @@ export class LabelWorld implements FaultSite {
     this.coverage.saw('labelled mirror seen whole');
     ledger.faultCount = ledger.survivedCount = 0;
     ledger.isStateLost = false;
+    for (const host of hosts) host.wasCutOff = false;
     this.harm.sawWhole(legs);
   }
 
