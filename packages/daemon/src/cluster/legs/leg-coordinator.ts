@@ -73,7 +73,7 @@ export class LegCoordinator {
   everFailed: readonly string[] = [];
   /** The group's rebuild, while this node cannot identify the legs of its labelled table, and so copies nothing. */
   heldPlan: CopyPlan | null = null;
-  /** Of a labelled mirror. Its sources stay complete while this node is out of the group (rule: labels wait for fencing). */
+  /** Its sources stay complete while this node is out of the group, because a drop waits for its fencing. */
   lastPlan: CopyPlan | null = null;
   readonly devices: NodeDevices;
   readonly logDevice: string;
@@ -431,7 +431,7 @@ export class LegCoordinator {
     const plan = legs && planCopies(legs, facts);
     if (legs !== null) this.everFailed = everFailedOf(legs, facts, this.everFailed);
     this.copyPlan = controls.copiesByDaemon && this.followsDirective ? plan : null;
-    if (facts.directive !== null && parameters.labelled === true) this.lastPlan = this.copyPlan;
+    if (facts.directive !== null) this.lastPlan = this.copyPlan;
     const isHeld = controls.failsFlush && parameters.labelled === true;
     if (!isHeld || legs !== null) this.heldPlan = isHeld && legs !== null && isCopying(legs) ? plan : null;
     // The kernel keeps a hint for good, so it has to be low before the plan is known.
