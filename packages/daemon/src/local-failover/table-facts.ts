@@ -47,6 +47,8 @@ export class TableFacts {
   readonly unread: string[] = [];
   /** The next daemon gets only `isOnRecord`, and only of a table that has to be replaced. */
   former: FormerTable;
+  /** This table has met a write since its refusal, or under an earlier daemon may have. */
+  hasRefusedWrite: boolean;
   readonly #gate = new WriteGate();
   readonly #log: CoreLog | null;
   /** Caches the log's word, because {@link guard} reads it for every request. */
@@ -57,6 +59,7 @@ export class TableFacts {
     this.#log = log;
     this.#word = log?.daemonValues[1] === 0 ? log.daemonValues[0] : 0;
     this.former = { legs: null, isOnRecord: (this.#word & FORMER_ON_RECORD) !== 0 };
+    this.hasRefusedWrite = this.hasWrongFirst;
   }
 
   #record(word: number): void {
@@ -155,6 +158,7 @@ export class TableFacts {
    */
   guard(type: number, effects: Effects): void {
     if (!this.hasWrongFirst) return;
+    this.hasRefusedWrite ||= type === RequestType.FLUSH;
     if (effects.reply === ReplyKind.SILENT || effects.reply === ReplyKind.UNKNOWN) return;
     if (this.#isGateShut && !this.#gate.holds(type, effects))
       this.#record(this.#word | HOLDS_WRITES | GATE_OPEN);

@@ -326,7 +326,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get hasUnloggedWrites(): boolean {
-    return this.#mirrorLegs.facts.hasWrongFirst && this.legs?.hidesFailures?.() === true;
+    return this.#mirrorLegs.facts.hasRefusedWrite && this.legs?.hidesFailures?.() === true;
   }
 
   get endCheck(): 'sure' | 'unsure' | null {
