@@ -681,6 +681,12 @@ const STORY_SEEDS = [
   9_703_000_265,
   // Without a witness: a node loses its group engine, its only peer crashes before it is back, and a leg dies.
   9_812_420_132,
+  // A node loses its quorum after a bad sector on its first leg, and reads a region that is out of sync.
+  9_710_420_060,
+  // A table without `handle_errors` is refused, and replaced before any write. Nothing more is copied.
+  9_901_000_071,
+  // A new leg is pulled before its copy is flushed, and the kernel reconnects its `sync` table to a restarted daemon.
+  10_013_000_115,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

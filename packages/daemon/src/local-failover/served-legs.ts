@@ -86,6 +86,8 @@ export class ServedLegs implements WatchedMirror {
   readonly #letters: LegStatusWatch;
   /** The sync mode with which a core log began. Null: it began before this process. */
   #start: SyncMode | null = null;
+  /** The table was resumed under an earlier daemon. */
+  readonly #isFoundAgain: boolean;
   #learning: Promise<void> | null = null;
   #hasLearnt = false;
   /** Called when the write of the legs' record has ended. */
@@ -108,6 +110,7 @@ export class ServedLegs implements WatchedMirror {
     const wasFoundStopped = this.isManaged && disk?.needsTable === 'lost-writes';
     this.failures = new FailedLegs({ mirror: this, disk, held: this.#held, wasFoundStopped, ...init });
     const isFoundAgain = log.state === 'live' || log.state === 'suspended';
+    this.#isFoundAgain = isFoundAgain;
     this.#letters = new LegStatusWatch({
       mirror: this,
       disk,
@@ -433,7 +436,8 @@ export class ServedLegs implements WatchedMirror {
     // The previous daemon may have died between its verdict and the removal of the mirror.
     if (this.#start === null && this.facts.hasWrongFirst) this.#learning = null;
     // After a reconnect the table was in use already, so its `sync` is ignored.
-    this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
+    if (!this.#isFoundAgain || this.facts.hasWrongFirst)
+      this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
     if (!this.memory.hasStale && this.previousLegs === null) return;
     effects.later();
     void this.learn().then(() => whenServed(() => reply(seq, port, 0)));

@@ -341,4 +341,28 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: 'isUnlogged ? UNLOGGED_WRITES : doubt',
     replace: 'doubt',
   },
+  {
+    name: 'everything is copied after a refused table that has met no write',
+    seed: 9_901_000_071,
+    on: 'dead legs',
+    file: 'packages/daemon/src/logs/served-log.ts',
+    find: 'facts.hasRefusedWrite &&',
+    replace: 'facts.hasWrongFirst &&',
+  },
+  {
+    name: 'a node without quorum reads a bare mirror from its failed first leg only',
+    seed: 9_710_420_060,
+    on: 'all faults and shared legs',
+    file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
+    find: 'if (facts.directive !== null) this.lastPlan',
+    replace: 'if (facts.directive !== null && parameters.labelled === true) this.lastPlan',
+  },
+  {
+    name: "a restarted daemon takes a reconnect's RESUME for the start of a core log",
+    seed: 10_013_000_115,
+    on: 'dead log and dead legs',
+    file: 'packages/daemon/src/local-failover/served-legs.ts',
+    find: '!this.#isFoundAgain || this.facts.hasWrongFirst',
+    replace: 'true',
+  },
 ];
