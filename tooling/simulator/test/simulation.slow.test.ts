@@ -687,6 +687,8 @@ const STORY_SEEDS = [
   9_901_000_071,
   // A new leg is pulled before its copy is flushed, and the kernel reconnects its `sync` table to a restarted daemon.
   10_013_000_115,
+  // After a lost state the last of three legs fails its copy, and later the first fails too.
+  10_009_420_010,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

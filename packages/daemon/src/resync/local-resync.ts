@@ -267,7 +267,7 @@ export class LocalResync {
   #openCatchUp(): SourceCatchUp | null {
     const log = this.#log;
     const { recorded, survivors, failures, syncCount } = this.#init.mirror;
-    if (!(log instanceof DiskLog) || log.hasLostState || recorded === null || survivors === null) return null;
+    if (!(log instanceof DiskLog) || recorded === null || survivors === null) return null;
     const isSound = ({ deviceNumber }: RecordedLeg): boolean =>
       !failures.unsound.includes(deviceNumber ?? '');
     const devices = recorded.devices.slice(0, recorded.inTable).filter(isComplete).filter(isSound);

@@ -365,4 +365,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: '!this.#isFoundAgain || this.facts.hasWrongFirst',
     replace: 'true',
   },
+  {
+    name: "a rebuild's sources do not catch up after a lost state",
+    seed: 10_009_420_010,
+    on: 'all faults and dead legs',
+    file: 'packages/daemon/src/resync/local-resync.ts',
+    find: 'recorded === null || survivors === null',
+    replace: 'log.hasLostState || recorded === null || survivors === null',
+  },
 ];
