@@ -48,6 +48,14 @@ it.each([
   expect(await outcomeOf(legs, letters, false)).toBe(outcome);
 });
 
+it.each([
+  ['AAA', true, 'another copy'],
+  ['ADA', true, 'not in sync'],
+  ['AAA', false, 'first leg alone'],
+])('no source has a region, with the letters %s. First leg fails: %s', async (letters, fails, outcome) => {
+  expect(await outcomeOf('sts', letters, false, { isFirstFailing: async () => fails })).toBe(outcome);
+});
+
 it('keeps both sources in any order while reads are direct', async () => {
   expect(await outcomeOf('ssf', 'AAA', true, { isBypassed: () => true })).toBe('in sync');
 });

@@ -689,6 +689,8 @@ const STORY_SEEDS = [
   10_013_000_115,
   // After a lost state the last of three legs fails its copy, and later the first fails too.
   10_009_420_010,
+  // Both sources of a rebuild fail. The first is dead for good, and the second comes back.
+  10_109_000_150,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -26,6 +26,7 @@ import { mayWriteLegs } from '../devices/live-mirror.js';
 import type { Legs } from '../devices/opened-store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
 import { legHealthReader } from '../failover/tables.js';
+import { isReadable } from '../local-failover/probe-legs.js';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { Served } from '../requests/served.js';
@@ -93,7 +94,10 @@ export class LocalResync {
         return true;
       },
       arePulled,
-      isLabelled: mirror.labelled !== undefined,
+      isFirstFailing: async () => {
+        const first = mirror.recorded?.devices[0];
+        return first !== undefined && !(await arePulled([0])) && (await isReadable(first)) === false;
+      },
       readLetters: init.probe && legHealthReader(init.probe.ask, init.uuid),
       isBypassed: () => init.areReadsDirect(init.uuid),
       endsEarlierIo: () => endsEarlierIo(deviceNumbers().slice(0, mirror.recorded?.inTable)),

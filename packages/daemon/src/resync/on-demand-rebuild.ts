@@ -16,8 +16,8 @@ export interface OnDemandInit {
   readonly recordFirstAlone: () => Promise<boolean>;
   /** Whether the disks at these places in the table are gone. Never rejects. Absent: that is unknown. */
   readonly arePulled?: (places: readonly number[]) => Promise<boolean>;
-  /** The record is on the legs, so it can be written again once a source works. */
-  readonly isLabelled?: boolean;
+  /** Whether the first leg is attached, and cannot be read. Never rejects. Absent: that is unknown. */
+  readonly isFirstFailing?: () => Promise<boolean>;
   readonly readLetters?: (() => Promise<readonly SeenLeg[]>) | undefined;
   /** Whether no read enters the mirror. Absent: reads may. */
   readonly isBypassed?: () => boolean;
@@ -108,7 +108,7 @@ export class OnDemandRebuild {
 
   /** If the first leg recovered, the kernel would write it alone, while another source could still start the mirror. */
   async #mayOutdateSource(sources: readonly number[]): Promise<boolean> {
-    if (this.#init.isLabelled !== true || sources.length < 2 || !sources.includes(0)) return false;
+    if (sources.length < 2 || !sources.includes(0)) return false;
     return (await this.#readLetters()).every(({ health }) => health === 'A');
   }
 
@@ -128,10 +128,13 @@ export class OnDemandRebuild {
     sources: readonly number[],
     targets: readonly number[],
   ): Promise<ResyncState | null> {
-    const { recordFirstAlone, arePulled } = this.#init;
+    const { recordFirstAlone, arePulled, isFirstFailing } = this.#init;
+    // Rule: the survivor proves that it works.
+    const isUnproven = !hasSource && (await isFirstFailing?.()) === true;
     const areGone =
       hasSource && arePulled !== undefined && (await withTimeout(arePulled(targets), RECORD_MS_MAX)) === true;
-    const isRecorded = !areGone && (await withTimeout(recordFirstAlone(), RECORD_MS_MAX)) === true;
+    const isRecorded =
+      !areGone && !isUnproven && (await withTimeout(recordFirstAlone(), RECORD_MS_MAX)) === true;
     const mode = sources.includes(0) ? ResyncMode.KERNEL : ResyncMode.HALTED;
     if (!isRecorded && !hasSource && (await this.#mayOutdateSource(sources)))
       return sleep(RETRY_MS).then(() => null);

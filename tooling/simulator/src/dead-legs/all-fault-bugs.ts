@@ -373,4 +373,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: 'recorded === null || survivors === null',
     replace: 'log.hasLostState || recorded === null || survivors === null',
   },
+  {
+    name: 'all sources of a rebuild fail, and the dead first leg alone stays complete',
+    seed: 10_109_000_150,
+    on: 'all faults and dead legs',
+    file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
+    find: '!areGone && !isUnproven &&',
+    replace: '!areGone &&',
+  },
 ];
