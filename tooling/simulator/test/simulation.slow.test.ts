@@ -691,6 +691,8 @@ const STORY_SEEDS = [
   10_009_420_010,
   // Both sources of a rebuild fail. The first is dead for good, and the second comes back.
   10_109_000_150,
+  // Without a witness: two legs die, and one of three nodes reboots before the others have exchanged their hellos.
+  10_012_000_033,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -91,12 +91,23 @@ function isNewestState(
   ring: RingId,
   ringNodes: readonly number[],
 ): boolean {
-  const stayed = [...chosen].flatMap((nodeId) => {
+  if (stayedOf(hellos, chosen).length === 0) return false;
+  return ring.seq === agreedRing.seq + RING_SEQ_STEP || knowAllRings(hellos, chosen, ringNodes);
+}
+
+const stayedOf = (hellos: Hellos, chosen: ReadonlySet<number>): Hello[] =>
+  [...chosen].flatMap((nodeId) => {
     const hello = hellos.get(nodeId)?.hello;
     return hello === undefined || hello.wasOut ? [] : [hello];
   });
-  if (stayed.length === 0) return false;
-  if (ring.seq === agreedRing.seq + RING_SEQ_STEP) return true;
+
+/** Whether the members in `chosen` are all nodes of a ring with quorum, and have missed nothing before it. */
+export function knowAllRings(
+  hellos: Hellos,
+  chosen: ReadonlySet<number>,
+  ringNodes: readonly number[],
+): boolean {
+  const stayed = stayedOf(hellos, chosen);
   const here = (nodeId: number) => (hellos.get(nodeId)?.hello.state ?? null) !== null;
   return (
     stayed.length === chosen.size &&

@@ -1,6 +1,13 @@
 import type { ReplicatedState } from '../agreed/state.js';
 import { type GroupMember, LeaveReason } from '../group/contract.js';
-import { anyHasTimedOut, type Decision, decide, isComplete, type ReceivedHello } from './decide.js';
+import {
+  anyHasTimedOut,
+  type Decision,
+  decide,
+  isComplete,
+  knowAllRings,
+  type ReceivedHello,
+} from './decide.js';
 import type { History } from './history.js';
 import type { Geometry, Hello } from './messages.js';
 import type { RingView } from './ring-view.js';
@@ -147,6 +154,17 @@ export class HelloRound {
     if (isComplete(members, nodes, this.received)) return false;
     const decision = decide(this.received, id, nodes);
     return decision === null || (decision.kind === 'continue' && decision.doubtful);
+  }
+
+  /**
+   * The members with the chosen state had the previous ring to themselves, with quorum. So no other node has gone on,
+   * even if the decision is doubtful. Only this member may know that, so it cannot change the decision.
+   */
+  get hadOwnQuorum(): boolean {
+    const { nodes, id, quorumBefore } = this.#ring;
+    const decision = decide(this.received, id, nodes);
+    if (quorumBefore === null || decision?.kind !== 'continue') return false;
+    return knowAllRings(this.received, decision.chosen, quorumBefore);
   }
 
   /** False: some member's daemon is too old for that. */

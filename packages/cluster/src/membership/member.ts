@@ -86,6 +86,11 @@ export class Member {
     return ring.nodes.every((nodeId) => ring.hasNode(nodeId));
   }
 
+  /** See `HelloRound.hadOwnQuorum`. */
+  get hadOwnQuorum(): boolean {
+    return this.#core.hellos.hadOwnQuorum;
+  }
+
   /** This node's hello for the present members has arrived. */
   hasHello(nodeId: number): boolean {
     return this.#core.hellos.received.has(nodeId);

@@ -1,5 +1,5 @@
 import { ChainHash } from '../agreed/chain-hash.js';
-import type { GroupMember, RingId } from '../group/contract.js';
+import { type GroupMember, RING_SEQ_STEP, type RingId } from '../group/contract.js';
 import { sameRing } from './messages.js';
 
 export const NO_RING: RingId = { nodeId: 0, seq: 0 };
@@ -16,6 +16,8 @@ export class RingView {
    * part in it.
    */
   sawBegin = false;
+  /** The nodes of the ring that this one directly follows. Null: it had no quorum, or this member was not in it. */
+  quorumBefore: readonly number[] | null = null;
   #hadQuorum = false;
   /**
    * Nodes of earlier rings with quorum that ended before this member had come to a decision there. Any of
@@ -45,6 +47,7 @@ export class RingView {
     }
     if (this.#hadQuorum && !sameRing(this.id, agreed))
       for (const nodeId of before) this.#undecidedWith.add(nodeId);
+    this.quorumBefore = this.#hadQuorum && id.seq === this.id.seq + RING_SEQ_STEP ? before : null;
     this.#hadQuorum = isQuorate;
     this.sawBegin = this.exists;
     this.id = id;

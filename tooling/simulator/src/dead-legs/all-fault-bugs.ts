@@ -71,8 +71,8 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     seed: 9_030_650,
     on: LOCAL,
     file: 'packages/daemon/src/resync/local-resync.ts',
-    find: '(await arePulled([0]))',
-    replace: 'false',
+    find: '&& (await arePulled([0]))',
+    replace: '&& false',
   },
   {
     name: 'all faults: a removal forgets a lost cache that an earlier flush has met',

@@ -668,8 +668,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_610_582,
     on: 'labels',
     file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
-    find: '= !areGone &&',
-    replace: '=',
+    find: '!areGone &&',
+    replace: '',
     given: [...STALE_LEGS_LAST, ...UNCHECKED_ENDS, ...READS_THROUGH_REBUILD],
   },
   {

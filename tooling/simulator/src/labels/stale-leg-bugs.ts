@@ -52,9 +52,9 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: 'stale leg: the kernel writes one of two sources before that is on record',
     seed: 7_572_302,
     on: 'labels',
-    file: 'packages/daemon/src/resync/local-resync.ts',
-    find: 'isLabelled: mirror.labelled !== undefined,',
-    replace: '',
+    file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
+    find: '(await this.#mayOutdateSource(sources))',
+    replace: 'false',
   },
   {
     name: 'a writer cleans what a lost node has marked before its fencing',
@@ -298,5 +298,15 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     name: 'a writer that is being removed looks for the log on the legs of an earlier table',
     seed: 2_708_000_032,
     on: 'shared labels',
+  },
+  {
+    ...change(
+      'daemon/src/cluster/replicas/judge-founder.ts',
+      'replica.member?.hadOwnQuorum === true',
+      'false',
+    ),
+    name: 'nodes that have kept their quorum wait for a witness',
+    seed: 10_012_000_033,
+    on: 'all faults and shared labels',
   },
 ];

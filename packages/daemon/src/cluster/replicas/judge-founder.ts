@@ -98,7 +98,7 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
   const needsProof =
     replica.wantsSubject &&
     replica.parameters.labelled === true &&
-    !(isFounding && replica.mirror === 'resuming');
+    !(isFounding ? replica.mirror === 'resuming' : replica.member?.hadOwnQuorum === true);
   return async (isRead, check) => {
     if (isFounding && coordinator?.growth.isUnderWay === true && replica.mirror === 'suspended')
       return coordinator.growth.judge(isRead ? readImageRecord(image) : null, coordinator.recorded);
