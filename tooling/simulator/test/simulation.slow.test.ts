@@ -693,6 +693,8 @@ const STORY_SEEDS = [
   10_109_000_150,
   // Without a witness: two legs die, and one of three nodes reboots before the others have exchanged their hellos.
   10_012_000_033,
+  // A loaded table reconnects before the live one, which has lost its state. A leg then fails under the live table.
+  10_309_001_216,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

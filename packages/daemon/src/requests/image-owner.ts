@@ -1,4 +1,4 @@
-import type { LogRegistry } from '@dmlog/log';
+import { CoreLog, type LogRegistry } from '@dmlog/log';
 import type { Served } from './served.js';
 
 /** Which log owns the image when a log is resumed. */
@@ -40,9 +40,15 @@ export function settleImage(logs: LogRegistry<Served>, resumed: Served, isUsed: 
     if (other.log.state !== 'live') continue;
     if (!isFirst || !isUsed) return ImageVerdict.OTHER_TABLE;
     if (!other.giveUpImage()) return ImageVerdict.LATER;
+    if (!hasLostState(resumed) || hasLostState(other)) continue;
+    // A table that was loaded after the loss is the later one. It has yet to be resumed, and must read the image then.
+    other.discard();
+    logs.remove(other.name);
   }
   return ImageVerdict.OURS;
 }
+
+const hasLostState = ({ log }: Served): boolean => log instanceof CoreLog && log.hasLostState;
 
 /**
  * As {@link settleImage}, for two tables of a local mirror that share no log device. True: this RESUME may be of a table

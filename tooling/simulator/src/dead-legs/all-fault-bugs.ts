@@ -381,4 +381,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: '!areGone && !isUnproven &&',
     replace: '!areGone &&',
   },
+  {
+    name: 'a loaded table that has had the image for a moment goes on with what it read then',
+    seed: 10_309_001_216,
+    on: 'all faults and dead legs',
+    file: 'packages/daemon/src/requests/image-owner.ts',
+    find: '!hasLostState(resumed) || hasLostState(other)',
+    replace: 'true',
+  },
 ];
