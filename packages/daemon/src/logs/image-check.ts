@@ -13,6 +13,7 @@ import {
   BITMAP_OFFSET,
   type ImageDoubt,
   type ImageSubject,
+  isComplete,
   judgeRecord,
   orderLegs,
   recordFault,
@@ -99,18 +100,21 @@ async function doubtIdentities(
   const held = await legs.compare(real, places);
   // An image without a record may have begun with `nosync`.
   const wasCopied = record?.madeByNosync === false;
+  const clean = { sectors: places.sectors.slice(places.isHeadDirty ? 1 : 0), isHeadDirty: false };
   if (held === 'differ') {
     const missing = record?.legs.slice(record.inTable) ?? [];
     const returns = missing.some((id) => real.some(({ identity }) => identity === id));
     if (returns && wasCopied) return doubtOf(held, real);
-    for (const other of real.slice(1))
-      if ((await legs.compare([other, real[0] as SurveyedLeg], places)) === 'first-empty')
-        return doubtOf(held, real);
+    for (const other of real.slice(1)) {
+      // A rebuild may not have reached the head yet.
+      const isStale = record?.devices.some((leg) => leg.identity === other.identity && !isComplete(leg));
+      const found = await legs.compare([other, real[0] as SurveyedLeg], isStale === true ? clean : places);
+      if (found === 'first-empty') return doubtOf(held, real);
+    }
     return null;
   }
   if (held !== 'first-empty') return null;
   // The first write of a new mirror may have reached the other legs only.
-  const clean = { sectors: places.sectors.slice(places.isHeadDirty ? 1 : 0), isHeadDirty: false };
   return wasCopied && (await legs.compare(real, clean)) === held ? doubtOf(held, real) : null;
 }
 
