@@ -695,6 +695,10 @@ const STORY_SEEDS = [
   10_012_000_033,
   // A loaded table reconnects before the live one, which has lost its state. A leg then fails under the live table.
   10_309_001_216,
+  // The power is cut while a new leg is still empty. The first of two sources has a bad sector.
+  10_409_002_478,
+  // One of three legs is pulled while a table ends without its check. The first leg dies later.
+  10_409_002_404,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -250,15 +250,20 @@ export class LocalResync {
     return others.some(hasMetFailure) ? null : record;
   }
 
-  /** The image's record, if a comparison shows that its complete legs are still equal. */
+  /** The image's record, if a comparison shows that its complete legs are still equal. Pulled ones become stale. */
   async #provenRecord(disk: DiskLog, subject: ImageSubject): Promise<ImageRecord | null> {
-    const { otherTables } = this.#init;
+    const { otherTables, legs, uuid } = this.#init;
     const isOwnLog = otherTables().length > 0 || disk.parameters.syncMode === 'default';
     const isTrusted = isOwnLog && subject.doubt === null && subject.renewal === undefined;
     // A kernel that has reconnected may be writing.
     const stored = isTrusted && !disk.hasLostState ? readImageRecord(disk.image) : null;
     if (stored?.regionSizeSectors !== disk.parameters.regionSizeSectors) return null;
-    const record = { ...stored, tracksLegs: true };
+    const table = (await legs?.survey?.(uuid).catch(() => null)) ?? [];
+    const pulled = table.flatMap(({ deviceNumber, isPulled }) => (isPulled === true ? deviceNumber : []));
+    const devices = stored.devices.map((leg) =>
+      pulled.includes(leg.deviceNumber ?? '') ? { ...leg, staleSince: subject.now ?? 1 } : leg,
+    );
+    const record = { ...stored, devices, tracksLegs: true };
     const sources = planResync(record, subject, true).legs.flatMap((at) => subject.devices?.[at] ?? []);
     const places = sources.flatMap(({ deviceNumber, ...leg }) =>
       deviceNumber === null ? [] : { ...leg, deviceNumber },

@@ -389,4 +389,20 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: '!hasLostState(resumed) || hasLostState(other)',
     replace: 'true',
   },
+  {
+    name: "a rebuild's empty target makes a start distrust the log",
+    seed: 10_409_002_478,
+    on: 'all faults and dead legs',
+    file: 'packages/daemon/src/logs/image-check.ts',
+    find: 'isStale === true ? clean : places',
+    replace: 'places',
+  },
+  {
+    name: 'a pulled leg keeps the other sources from being compared',
+    seed: 10_409_002_404,
+    on: 'all faults and dead legs',
+    file: 'packages/daemon/src/resync/local-resync.ts',
+    find: '{ ...stored, devices, tracksLegs: true }',
+    replace: '{ ...stored, tracksLegs: true }',
+  },
 ];
