@@ -699,6 +699,8 @@ const STORY_SEEDS = [
   10_409_002_478,
   // One of three legs is pulled while a table ends without its check. The first leg dies later.
   10_409_002_404,
+  // The first leg fails a write while a replacement's table waits for the log device.
+  10_413_000_778,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

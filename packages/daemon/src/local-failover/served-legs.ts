@@ -318,7 +318,7 @@ export class ServedLegs implements WatchedMirror {
     const doubt = await failover.starts.judge(this, this.#disk, subject, {
       isRead,
       isReload: previous() !== null,
-      followsFailure: previous()?.log.summary().needsTable === 'lost-writes',
+      followsFailure: hasLostLeg(previous()),
     });
     const isUnlogged =
       doubt === null && this.labelled === undefined && previous()?.hasUnloggedWrites === true;
@@ -483,3 +483,10 @@ export class ServedLegs implements WatchedMirror {
     this.#letters.close();
   }
 }
+
+/** A leg has failed under this table. The counter ends with its daemon, but no table begins with a stale first leg. */
+const hasLostLeg = (table: Served | null): boolean =>
+  table !== null &&
+  (table.log.summary().needsTable === 'lost-writes' ||
+    table.counters.legFailures > 0 ||
+    table.recordedLegs?.devices[0]?.staleSince != null);

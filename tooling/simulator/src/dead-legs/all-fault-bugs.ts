@@ -352,7 +352,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
     name: 'a node without quorum reads a bare mirror from its failed first leg only',
     seed: 9_710_420_060,
-    on: 'all faults and shared legs',
+    on: 'all faults and shared dead legs',
     file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
     find: 'if (facts.directive !== null) this.lastPlan',
     replace: 'if (facts.directive !== null && parameters.labelled === true) this.lastPlan',
@@ -404,5 +404,13 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/local-resync.ts',
     find: '{ ...stored, devices, tracksLegs: true }',
     replace: '{ ...stored, tracksLegs: true }',
+  },
+  {
+    name: 'a table with sync copies from a first leg that has failed a write since the load',
+    seed: 10_413_000_778,
+    on: 'dead log and dead legs',
+    file: 'packages/daemon/src/local-failover/served-legs.ts',
+    find: 'hasLostLeg(previous())',
+    replace: "previous()?.log.summary().needsTable === 'lost-writes'",
   },
 ];

@@ -151,7 +151,11 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
-    ...change('daemon/src/resync/local-resync.ts', '{ ...stored, tracksLegs: true }', 'stored'),
+    ...change(
+      'daemon/src/resync/local-resync.ts',
+      'devices, tracksLegs: true };\n    const sources',
+      'devices };\n    const sources',
+    ),
     name: 'end: equal legs are not compared after a drop whose suspend found no daemon',
     seed: 5_411_510_042,
     on: 'all faults and labels',
