@@ -46,7 +46,9 @@ it('a node whose clusterd has missed the drop of a leg does not go on with that 
   expect(await refusal()).toBeNull();
 });
 
-it('a node that was fenced from the disks while its corosync was down does not go on with a dropped leg', async () => {
+it('a node that was fenced from the disks while its corosync was down avoids a dropped leg', {
+  tags: 'long',
+}, async () => {
   const disks = { a: shared('16M'), b: shared('16M'), c: shared('1M'), log: shared('1M') };
   const cluster = await bootCluster(lab(), { machines: 2, twoNode: true, modules: MODULES, disks });
   onTestFinished(() => cluster.powerCut());

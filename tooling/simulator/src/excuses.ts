@@ -21,7 +21,7 @@ const FORCED = {
   'nameless-disks':
     'Nothing tells bare disks without an identity apart. The operator knows which was used last.',
   'no-witness':
-    'Without a witness, a daemon that has lost its state or its peers cannot know which legs were dropped. I/O waits for all legs.',
+    'Without a witness, a daemon that has lost its state or its peers cannot know which legs were dropped. Fencing may have cut only its paths. I/O waits for all legs.',
   'lost-block': 'A block that no complete leg can read is gone. The daemon has reported it.',
   'survivor-death': 'The last leg does not die for good between its test and the record of the drop.',
   'last-leg-fsync':
