@@ -85,9 +85,9 @@ describe('a mirror on two machines with clusterd', () => {
     await end(writers);
     expectWhole();
     for (const mirror of mirrors) {
-      // What one has written the other reads.
+      // Each node reads the other's last write. A fast writer has overwritten its earlier ones.
       for (const writer of writers.filter((one) => one.mirror === mirror.name)) {
-        const { block, text } = writer.write(0);
+        const { block, text } = writer.write(writer.count - 1);
         const { stdout } = await rig
           .machine(3 - writer.nodeId)
           .run(`dd if=${mirror.device} bs=${BLOCK_BYTES} skip=${block} count=1 iflag=direct status=none`);
