@@ -33,6 +33,7 @@ import { LogFactory } from './logs/log-factory.js';
 import { isOfResumedTable, LostLogs } from './logs/lost-logs.js';
 import { drainLegIo } from './logs/pending-io.js';
 import { LogRestorer } from './logs/restore.js';
+import { SavedMarks } from './logs/saved-marks.js';
 import { openRequestTransport } from './process/transport.js';
 import { openReadDevices, type ReadDevices } from './read-path/read-devices.js';
 import { ReadPaths } from './read-path/read-paths.js';
@@ -106,6 +107,7 @@ class Daemon implements RunningDaemon {
   readonly #readPaths: ReadPaths;
   readonly #stateFiles: LegsDirectory | null;
   readonly #lostBlocks: LostBlocks;
+  readonly #savedMarks: SavedMarks;
   readonly #health: HealthWatch | null;
   /** Null: the devices are not this machine's. */
   readonly #lostLogs: LostLogs | null;
@@ -167,6 +169,7 @@ class Daemon implements RunningDaemon {
     const copyLimits = new CopyLimits(bytesPerSecond);
     const lostBlocks = new LostBlocks(config.stateDir ?? STATE_DIR, logger);
     this.#lostBlocks = lostBlocks;
+    this.#savedMarks = new SavedMarks(config.stateDir ?? STATE_DIR, logger);
     this.#readPaths = new ReadPaths({
       logs: this.#dispatcher.logs,
       openReadAccess: () => parts.readSite ?? parts.readDevices ?? openReadDevices(config.runtimeDir),
@@ -250,6 +253,7 @@ class Daemon implements RunningDaemon {
         survivorProbe: { ask: parts.dmsetup ?? queryDmsetup, flush: (parts.legDevices ?? SEARCH).flush },
         commandEnded: () => commandEnded(tableLock),
         legsDirectory: this.#stateFiles,
+        savedMarks: this.#savedMarks,
         state: this.#state,
         tablesOf: (uuid) => logs.withUuid(uuid),
         checkHotWrites: (uuid) => this.#readPaths.checkHotWrites(uuid),
@@ -314,6 +318,7 @@ class Daemon implements RunningDaemon {
     const { pendingAround, pausedAtMs } = await this.#takeOver();
     const takenOverAt = performance.now();
     this.#lostBlocks.load();
+    this.#savedMarks.load();
     await withTimeout(this.#restorer.restoreAll(), RESTORE_MS_MAX);
     const foundAt = performance.now();
     const { handle } = this.#dispatcher;

@@ -627,6 +627,12 @@ export class DiskLog extends CoreLog {
     return this.#writes.areHotMarksDurable;
   }
 
+  /** Each region that is dirty in this live log is dirty on stable media. */
+  get areMarksDurable(): boolean {
+    const { shadow, doubts } = this.#core;
+    return this.state === 'live' && !doubts.refused && !shadow.hasMarks && !shadow.isWritingMarks;
+  }
+
   /** The log has no reason to distrust its marks, its device or its legs. */
   get isSound(): boolean {
     const { marksUnknown, staysDirty, deviceStatus } = this.#core.doubts;

@@ -14,6 +14,7 @@ import {
 } from './image-record.js';
 import { matchLegs } from './leg-order.js';
 import type { LogParameters, SyncMode } from './parameters.js';
+import type { RegionRuns } from './region-runs.js';
 
 export interface ImageDoubt {
   readonly reason: string;
@@ -82,6 +83,8 @@ export interface ImageSubject {
   readonly refusal?: string;
   /** Regions that hold no data. No leg lacks them, even if the image is not trusted. Absent: unknown. */
   readonly unwritten?: RegionBitmap;
+  /** Regions that may have been written while the image took no mark. They are dirty, whatever else is known. */
+  readonly unlogged?: RegionRuns;
   /** For a kernel that has reconnected: each region that it has marked is dirty on the image. */
   readonly hasAllMarks?: boolean;
   /** Seconds since 1970. */

@@ -114,6 +114,7 @@ export const SITUATIONS = [
   'command killed',
   'start without a member, by the witness',
   'start refused',
+  'daemon waited for a leg or its witness, and said so',
   'start forced',
   'labelled mirror seen whole',
   'machine fenced',

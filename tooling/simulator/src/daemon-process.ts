@@ -30,6 +30,8 @@ type Job = () => void;
  * it.
  */
 export class DaemonProcess implements SystemUser {
+  /** The errors that it has logged. */
+  readonly errors = new Set<string>();
   dead = false;
   ready = false;
   /** Found by the registry of its logs. */
@@ -210,7 +212,7 @@ export class DaemonProcess implements SystemUser {
   #start(start: ServeStart | undefined, onFailed: (error: unknown) => void = this.#ground.fail): void {
     const ground = this.#ground;
     const { storage } = ground;
-    const logger = storyLogger(ground.story);
+    const logger = storyLogger(ground.story, this.errors);
     const parts: ServeParts = {
       openTransport: () => this.#transport(),
       ...('system' in storage

@@ -20,16 +20,12 @@ const FORCED = {
   'no-handle-errors': 'Without `handle_errors` the kernel acknowledges what has failed, and tells no log.',
   'nameless-disks':
     'Nothing tells bare disks without an identity apart. The operator knows which was used last.',
-  'no-witness':
-    'Without a witness, a daemon that has lost its state or its peers cannot know which legs were dropped. Fencing may have cut only its paths. I/O waits for all legs.',
   'lost-block': 'A block that no complete leg can read is gone. The daemon has reported it.',
   'survivor-death': 'The last leg does not die for good between its test and the record of the drop.',
   'last-leg-fsync':
-    "The kernel acknowledges an fsync that a lone leg fails before its table's first write. After any failed fsync it can write without a mark.",
-  'all-written':
-    'Only the runtime state knows where such a kernel writes without a mark. If that is lost too, all regions count as written.',
+    "The kernel acknowledges an fsync that a lone leg fails before its table's first write. After any failed fsync it can write without a mark, which only that machine can record.",
   'separate-marks':
-    'Without `integrated_flush` the kernel does not repeat marks that a daemon has lost before their FLUSH. All regions count as written.',
+    'Older tables lack `integrated_flush`, so a FLUSH does not repeat its marks. They are not saved, and after a lost state all regions count as written.',
   'no-dm-delay':
     "A kernel that lacks this required module has no direct reads. It reads a region under a write without asking, also from a rebuild's failed target. Only the first series has such kernels.",
   'default-leg-read':

@@ -1,8 +1,8 @@
 import type { Logger } from '@dmlog/daemon';
 
-/** What a daemon logs is a part of the story. Null: there is no story. */
-export function storyLogger(story: ((line: string) => void) | null): Logger {
-  const silent = () => {};
+/** What a daemon logs is a part of the story. Null: there is no story. `errors` collects the texts of that level. */
+export function storyLogger(story: ((line: string) => void) | null, errors: Set<string>): Logger {
+  const silent = (_about?: unknown, _text?: string) => {};
   const line =
     story === null
       ? silent
@@ -12,7 +12,10 @@ export function storyLogger(story: ((line: string) => void) | null): Logger {
     debug: silent,
     info: line,
     warn: line,
-    error: line,
+    error: (about: unknown, text?: string) => {
+      errors.add(text ?? String(about));
+      line(about, text);
+    },
     fatal: line,
   } as unknown as Logger;
 }

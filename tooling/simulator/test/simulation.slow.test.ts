@@ -701,6 +701,11 @@ const STORY_SEEDS = [
   10_409_002_404,
   // The first leg fails a write while a replacement's table waits for the log device.
   10_413_000_778,
+  // A last leg fails its marks, and the runtime state is lost. In the second it then takes a write without a mark.
+  11_211_530_003,
+  11_211_530_192,
+  // Without a witness: the state is lost, and a leg is pulled before the log is read again.
+  11_211_000_045,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.
@@ -782,6 +787,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     'write of a label torn',
     'region made equal before its first write',
     'start without a member, by the witness',
+    'daemon waited for a leg or its witness, and said so',
     'late write while recovery waits for fencing',
   ] as const)
     expect(coverage.counts[situation], situation).toBeGreaterThan(0);

@@ -43,6 +43,8 @@ const RETRY_MS = 1000;
 const PROOF_ATTEMPTS = 8;
 const PROOF_PAUSE_MS = 250;
 
+export const UNPROVEN = 'a leg is missing, and no witness shows whether the mirror ran on it alone';
+
 /** Finds and opens the disks that may be legs of the mirror. */
 export interface LabelledDisks {
   readonly finder: Pick<LegFinder, 'probe' | 'find' | 'read' | 'labelOf'> &
@@ -75,10 +77,11 @@ class LabelledMirror implements LabelledLegs {
   readonly unnamed = new Set<string>();
   /** Like {@link unnamed}, but it stays true after such a device was reported as failed. */
   hasUnnamedLeg = false;
+  isUnproven = false;
   leftLegs: readonly string[] = [];
   recordForStart: ImageRecord | null = null;
   /** Kept beside the line, because answers to IN_SYNC read it. */
-  afterFailedFlush: AfterFailedFlush = 'holds';
+  afterFailedFlush: AfterFailedFlush | undefined;
   #onFailed: LabelledLegs['onFailed'] = () => {};
   onUnprepared: NonNullable<LabelledLegs['onUnprepared']> = () => {};
   onWriteDue: () => void = () => {};
@@ -139,7 +142,7 @@ class LabelledMirror implements LabelledLegs {
 
   /** Other tables would fail the writes, or let them pass. */
   get isAheadOfLeg(): boolean {
-    return this.copies.isAheadOfLeg && this.afterFailedFlush === 'holds';
+    return this.copies.isAheadOfLeg && (this.afterFailedFlush ?? 'holds') === 'holds';
   }
 
   retryFailed(): void {
@@ -344,7 +347,7 @@ class LabelledMirror implements LabelledLegs {
     const line = await this.#init.findLine();
     this.#lastLine = line ?? this.#lastLine;
     const mirror = parseMirrorLine(this.#lastLine);
-    this.afterFailedFlush = mirror === null ? 'holds' : afterFailedFlush(mirror);
+    this.afterFailedFlush = mirror === null ? undefined : afterFailedFlush(mirror);
     this.#isRemoved = line === null;
     return line;
   }
@@ -403,9 +406,10 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   let isClosed = false;
   const read = async (target: Uint8Array, sectors = 0): Promise<void> => {
     mirror.unnamed.clear();
-    mirror.hasUnnamedLeg = false;
+    mirror.hasUnnamedLeg = mirror.isUnproven = false;
     const log = await copies.read().catch(async (error: unknown) => {
-      if (error instanceof UnprovenCopiesError) await mirror.lookAtNextTable();
+      mirror.isUnproven = error instanceof UnprovenCopiesError;
+      if (mirror.isUnproven) await mirror.lookAtNextTable();
       throw error;
     });
     const { image, isSteady, label, record } = log;

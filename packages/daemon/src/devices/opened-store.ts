@@ -95,6 +95,8 @@ export interface LogDevices {
 export interface LabelledLegs {
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed?: ReadonlySet<string>;
+  /** The last read of the image has failed only for want of the witness or of a missing leg. */
+  readonly isUnproven?: boolean;
   /** The legs that had left the epoch when the image was last read. */
   readonly leftLegs?: readonly string[];
   /** As of that read: see `recordForStart`. */
@@ -108,8 +110,11 @@ export interface LabelledLegs {
    * tables use integrated flush).
    */
   readonly hasDurableMarks?: boolean;
-  /** As of the last read. A lone leg `fails` writes, or `writes` on if an older dmlog has made its table. */
-  readonly afterFailedFlush?: AfterFailedFlush;
+  /**
+   * As of the last read. A lone leg `fails` writes, or `writes` on if an older dmlog has made its table. Undefined:
+   * no table was seen yet.
+   */
+  readonly afterFailedFlush?: AfterFailedFlush | undefined;
   /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */
   findMarkable(regionCount?: number): Promise<RegionBitmap | null>;
   /** Reads the written regions, for a node that knows the mirror's epoch. Null: that has failed. Never rejects. */

@@ -50,6 +50,8 @@ const earlyOf = (stateDir: string): string => (stateDir === STATE_DIR ? EARLY_ST
 export class StateFiles<Content> {
   /** Runs a change after all earlier ones. */
   readonly enqueue = serialQueue();
+  /** The names of the files that {@link all} lacks because they could not be read. */
+  readonly damaged = new Set<string>();
   #all: Map<string, Content> | null = null;
   readonly #format: StateFormat<Content>;
   readonly #path: string;
@@ -72,6 +74,7 @@ export class StateFiles<Content> {
   read(): Map<string, Content> {
     const all = new Map<string, Content>();
     this.#all = all;
+    this.damaged.clear();
     for (const directory of new Set([this.#path, this.#early])) {
       for (const name of this.#names(directory)) {
         const path = join(directory, name);
@@ -80,6 +83,7 @@ export class StateFiles<Content> {
           Versioned.parse(content);
           all.set(name, this.#format.schema.parse(content));
         } catch (error) {
+          this.damaged.add(name);
           this.#logger.error({ err: error, path }, this.#format.damaged);
         }
       }
@@ -105,6 +109,7 @@ export class StateFiles<Content> {
       await removeFile(join(directory, name));
     }
     this.all.delete(name);
+    this.damaged.delete(name);
   }
 
   async #directory(): Promise<string> {

@@ -1,6 +1,6 @@
 import { untrustedImageMessage } from '@dmlog/legs/internal';
 import { type DiskLog, type Effects, ReplyKind } from '@dmlog/log';
-import type { ImageSubject } from '@dmlog/log/internal';
+import type { ImageSubject, RegionRuns } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { firstEvents } from '../devices/mirror-events.js';
@@ -22,6 +22,8 @@ interface StartingTable {
   readonly hasStateFile: boolean;
   /** Null for a bare mirror. */
   readonly labelled: LabelledStart | null;
+  /** See `FailedMarks.regions`. */
+  readonly failedMarks: () => RegionRuns;
   /** Null: the kernel copies. */
   readonly resync: LocalResync | null;
   /** {@link labelled} of the table that this one replaces. */
@@ -111,8 +113,9 @@ export class ImageStart {
   }
 
   #begin(errno: number, subject: ImageSubject | null): void {
-    const { disk, labelled, step, onBegun, logger } = this.#table;
-    const refused = step((effects) => (labelled ?? disk).imageRead(errno, effects, subject));
+    const { disk, labelled, failedMarks, step, onBegun, logger } = this.#table;
+    const known = subject && { ...subject, unlogged: failedMarks() };
+    const refused = step((effects) => (labelled ?? disk).imageRead(errno, effects, known));
     this.#isRecordDue = disk.awaitsRecord && disk.hasLostState;
     if (refused !== null) logger.error(this.#about, refused);
     else if (errno === 0) this.#logStart(subject);

@@ -5,6 +5,8 @@ import { DiskLog, type Effects, readImageRecord } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
+import { UNPROVEN } from '../devices/labelled-store.js';
+import { savesMarks } from '../devices/table-permits.js';
 import { leavingLegs } from '../local-failover/held-table.js';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { FormerTable } from '../local-failover/table-facts.js';
@@ -52,14 +54,14 @@ export class LabelledStart {
   }
 
   /**
-   * A lone leg's table that is in use cannot be held. Without its log it would fail writes, and all regions would
-   * count as written. So while only the proof is missing, the kernel's requests wait for the read.
+   * Without its log, a lone leg's table that is in use would fail writes. So while only the proof is missing, the
+   * kernel's requests wait for the read.
    */
   get waitForProof(): DeviceWait | undefined {
     if (!this.#disk.hasLostState) return undefined;
     return {
       isRetried: (error) => this.#isLone && this.#mirror.labelled?.lacksProof?.(error) === true,
-      began: `THE LAST LEG MAY BE OUTDATED: I/O waits until the missing leg or the witness works. ${LAST_RESORT}`,
+      began: `THE LAST LEG MAY BE OUTDATED: ${UNPROVEN}. I/O waits until that leg or the witness works. ${LAST_RESORT}`,
       ended: 'the last leg has all data, and I/O goes on',
     };
   }
@@ -117,8 +119,8 @@ export class LabelledStart {
 
   #obstacleOf(errno: number, subject: ImageSubject | null): string | null {
     // A held log writes nothing, and the kernel may be writing this leg without marks. So all regions become dirty.
-    if (errno !== 0 && this.#isLone && this.#disk.hasLostState) return null;
-    if (errno !== 0) return 'its log cannot be read';
+    if (errno !== 0 && this.#isLone && this.#hasLostMarks) return null;
+    if (errno !== 0) return this.#mirror.labelled?.isUnproven === true ? UNPROVEN : 'its log cannot be read';
     // This happens during the removal of the device. The record would go on describing the previous table.
     if (subject === null) return 'its legs cannot be probed';
     const { doubt, legs } = subject;
@@ -132,6 +134,13 @@ export class LabelledStart {
     if (this.#disk.hasLostState && subject.sources !== undefined) return null;
     // With a failed first leg, the table's record would call the working legs stale.
     return failover !== null && labelled?.hasBetterFirst(legs) === true ? 'its first leg has failed' : null;
+  }
+
+  get #hasLostMarks(): boolean {
+    const { hasLostState, parameters } = this.#disk;
+    return (
+      hasLostState && !(savesMarks(parameters.permit) && this.#mirror.labelled?.hasDurableMarks === true)
+    );
   }
 
   get #isLone(): boolean {

@@ -19,6 +19,7 @@ import { openEpochStore } from '../state/epoch-store.js';
 import { type RuntimeState, sharedRecord } from '../state/runtime-state.js';
 import { type FoundLogInit, keyOf, type LogInit, type LogKind } from './log-factory.js';
 import { RecordGuard } from './record-guard.js';
+import type { SavedMarks } from './saved-marks.js';
 import { type KeptLog, ServedLog } from './served-log.js';
 
 /**
@@ -52,6 +53,7 @@ export interface LocalLogsInit {
   readonly commandEnded: () => Promise<void>;
   /** Records the stale legs of logs in memory. Null: nothing does. */
   readonly legsDirectory: LegsDirectory | null;
+  readonly savedMarks: SavedMarks;
   /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   /** The logs of all tables with a uuid. */
@@ -163,7 +165,8 @@ export class LocalLogs implements LogKind {
       failover,
       survivorProbe: this.#init.survivorProbe,
       commandEnded: this.#init.commandEnded,
-      // The copies on the legs need no state file, and no log in memory stands in for them.
+      savedMarks: this.#init.savedMarks,
+      // No log in memory stands in for the copies on the legs.
       memoryLegs: log.parameters.labelled
         ? null
         : (legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null),

@@ -9,8 +9,11 @@ import type { LateAnswers, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { LastCopy } from '../resync/last-copy.js';
 import { WriteDrain } from '../resync/write-drain.js';
+import { FailedMarks } from './failed-marks.js';
 import { HeldTableQueries } from './held-table-queries.js';
 import { ReconnectedTable } from './reconnected-table.js';
+import type { SavedMarks } from './saved-marks.js';
+import { hasTakenAllWrites } from './unlogged-writes.js';
 import { WriteRetry } from './write-retry.js';
 
 interface GuardedLog extends LateAnswers {
@@ -22,6 +25,7 @@ interface GuardedLog extends LateAnswers {
   readonly memory: MemoryLegs | null;
   readonly copies: CopierParts | undefined;
   readonly probe: SurvivorProbe | undefined;
+  readonly savedMarks: SavedMarks | undefined;
   readonly otherTables: () => readonly Served[];
   /** Runs a step of the log, and performs its effects. */
   readonly step: <Result>(change: (effects: Effects) => Result) => Result;
@@ -39,11 +43,12 @@ export class RequestGuards {
   readonly held: HeldTableQueries | null = null;
   readonly reconnect: ReconnectedTable | null = null;
   readonly retry: WriteRetry | null = null;
+  readonly failedMarks: FailedMarks | null = null;
   readonly drain: WriteDrain | null;
   readonly lastCopy: LastCopy | null;
 
   constructor(table: GuardedLog) {
-    const { log: disk, mirror, copies } = table;
+    const { log: disk, mirror, copies, savedMarks } = table;
     const { labelled, facts, failover } = mirror;
     this.drain = drainOf(table);
     this.lastCopy = lastCopyOf(table);
@@ -52,6 +57,14 @@ export class RequestGuards {
       const { deviceStatus } = disk.summary();
       const isLone = (): boolean => labelled.afterFailedFlush === 'fails';
       this.retry = new WriteRetry({ disk, isLone, hasFailed: deviceStatus === 'D', ...table });
+      if (savedMarks !== undefined)
+        this.failedMarks = new FailedMarks({
+          disk,
+          labelled,
+          hasTakenAllWrites: () => hasTakenAllWrites(table),
+          ...table,
+          savedMarks,
+        });
     }
     if (!mirror.isManaged || copies === undefined) return;
     this.held = new HeldTableQueries({
@@ -82,6 +95,7 @@ export class RequestGuards {
   served(view: FrameView, port: number, effects: Effects): void {
     if (view.type === RequestType.GET_RESYNC_WORK) this.drain?.offers(view.seq, port, effects);
     this.retry?.served(view, port, effects);
+    this.failedMarks?.served(view, port, effects);
   }
 }
 

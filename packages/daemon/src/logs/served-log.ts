@@ -33,6 +33,7 @@ import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
 import { RequestGuards } from './request-guards.js';
+import type { SavedMarks } from './saved-marks.js';
 
 /** Keeps a log's state for the next daemon. */
 export interface KeptLog {
@@ -65,6 +66,8 @@ interface ServedLogInit {
   commandEnded?: () => Promise<void>;
   /** Records stale legs while no log device does. */
   memoryLegs?: MemoryLegs | null;
+  /** Keeps the marks that a lone labelled leg fails to store. */
+  savedMarks?: SavedMarks;
   /** The logs of all tables with this uuid. */
   tables?: () => readonly Served[];
   /** See `DeviceIoInit`. */
@@ -172,6 +175,7 @@ export class ServedLog implements Served, IoTable {
       memory: this.#memory,
       copies: init.copies,
       probe: init.survivorProbe,
+      savedMarks: init.savedMarks,
       otherTables: this.#otherTables,
       write: () => {
         this.#writeRecordAgain();
@@ -246,6 +250,7 @@ export class ServedLog implements Served, IoTable {
       this.#io.isWriting ||
       this.#io.isReading ||
       this.#memory?.isWriting === true ||
+      this.#guards.failedMarks?.isWriting === true ||
       this.copier?.isBusy === true ||
       this.#resync?.catchUp?.isBusy === true ||
       this.#guards.held?.isCopying === true
@@ -519,6 +524,7 @@ export class ServedLog implements Served, IoTable {
       mirror: this.#mirrorLegs,
       hasStateFile: this.#memory !== null,
       labelled: this.#start,
+      failedMarks: () => this.#guards.failedMarks?.regions ?? [],
       resync: this.#resync,
       previous: () => {
         const previous = this.#previous();
@@ -527,7 +533,10 @@ export class ServedLog implements Served, IoTable {
       isOnlyTable: () => this.#otherTables().length === 0,
       step: (change) => this.#step(change),
       again,
-      onBegun: () => this.#inspectTable(),
+      onBegun: () => {
+        this.#guards.failedMarks?.review();
+        this.#inspectTable();
+      },
       logger,
     });
   }
@@ -549,7 +558,10 @@ export class ServedLog implements Served, IoTable {
     const late = effects.late;
     for (let i = 0; i < late.count; i++) {
       this.counters.lateReplies++;
-      this.#reply(late.seq[i] as number, late.port[i] as number, late.errno[i] as number);
+      const seq = late.seq[i] as number;
+      const errno = late.errno[i] as number;
+      if (this.#guards.failedMarks?.defers(seq, errno) !== true)
+        this.#reply(seq, late.port[i] as number, errno);
     }
     late.count = 0;
     if (effects.write) this.#write();
@@ -634,6 +646,7 @@ export class ServedLog implements Served, IoTable {
         this.#mirrorLegs.written();
         if (this.#guards.retry?.written(errno) === true && this.wantsReload) this.#onTableNeeded(this);
         this.#imageStart?.written();
+        this.#guards.failedMarks?.review();
       },
     );
   }

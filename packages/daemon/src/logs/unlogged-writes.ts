@@ -1,5 +1,6 @@
 import type { DiskLog } from '@dmlog/log';
 import type { LabelledLegs } from '../devices/opened-store.js';
+import { savesMarks } from '../devices/table-permits.js';
 import { findLegHealth } from '../failover/tables.js';
 import { EndCheck, STATUS_MS_MAX } from '../leg-health/end-check.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
@@ -15,15 +16,18 @@ export interface TableWithoutState extends Pick<LateAnswers, 'reply' | 'whenServ
 
 /**
  * Makes all regions dirty when the table of a lone labelled leg ends, if that leg may have failed an fsync. The kernel
- * then writes regions whose marks the log could not store, and those marks were lost with the runtime state.
+ * then writes regions whose marks the log could not store. An older daemon kept those marks only in its runtime state.
  */
 export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boolean> {
   const { disk, labelled, reply, whenServed } = table;
   const isDue = (): boolean =>
-    disk.state === 'live' && !disk.marksUnknown && labelled?.afterFailedFlush === 'fails';
+    disk.state === 'live' &&
+    !disk.marksUnknown &&
+    labelled?.afterFailedFlush === 'fails' &&
+    !savesMarks(disk.parameters.permit);
   const check: EndCheck<boolean> = new EndCheck({
     isDue,
-    check: () => hasTakenAllWrites(table).catch(() => false),
+    check: () => hasTakenAllWrites(table),
     record: () => {
       if (isDue() && check.result?.found !== true) disk.doubtMarks();
       return null;
@@ -35,7 +39,11 @@ export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boole
   return check;
 }
 
-async function hasTakenAllWrites({ uuid, probe }: TableWithoutState): Promise<boolean> {
-  const [leg] = probe ? await findLegHealth(probe.ask, uuid) : [];
+/** Whether the letter of the first leg shows no failed write or fsync. Never rejects. */
+export async function hasTakenAllWrites({
+  uuid,
+  probe,
+}: Pick<TableWithoutState, 'uuid' | 'probe'>): Promise<boolean> {
+  const [leg] = probe ? await findLegHealth(probe.ask, uuid).catch(() => []) : [];
   return leg?.health === 'A' || leg?.health === 'R';
 }

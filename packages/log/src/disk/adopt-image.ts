@@ -20,6 +20,7 @@ export function adoptImage(
   else if (isJudged ? mode === 'default' : subject?.doubt != null)
     core.doubts.untrustedReason = keepTrustedRegions(image, parameters, subject, core.clean);
   if (subject?.unwritten !== undefined) core.clean.or(subject.unwritten);
+  for (const [from, to] of subject?.unlogged ?? []) core.clean.clearRange(from, to);
   core.inSync.copyFrom(core.clean);
   if (reconnected && subject?.hasAllMarks !== true) {
     core.doubts.marksUnknown = true;

@@ -28,6 +28,8 @@ const REPAIR_CHANCE = 0.002;
 const BUSY_FACTOR = 2;
 /** The share of faults that do not wait for a hot extent. */
 const COLD_CHANCE = 0.05;
+/** Chance per step of a fault while marks are saved. That seldom lasts long. */
+const EXPOSED_CHANCE = 0.02;
 
 /**
  * What may go wrong, at any moment between two steps. What the disks hold and what has happened to them decides
@@ -48,6 +50,8 @@ export class LabelFaults {
     if (parameters.losesClaims) return exposure.isUncovered ? null : drawLostClaimFault(this.#site);
     if (random.chance(REPAIR_CHANCE)) return 'repair';
     if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
+    if (exposure.hasSavedMarks && random.chance(EXPOSED_CHANCE))
+      return exposure.needsMachine ? 'powerCut' : 'loseState';
     const atCopy = parameters.failsBriefly && drawBriefFailure(this.#site);
     if (atCopy) return atCopy;
     const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.labelFaults);
@@ -178,7 +182,10 @@ export class LabelFaults {
       }
       case 'powerCut':
       case 'move':
-        return this.powerCut(name === 'move', true);
+        return this.powerCut(
+          name === 'move' && !(this.#site.exposure.needsMachine && excuse('last-leg-fsync')),
+          true,
+        );
       case 'crashOthers':
         for (const one of hosts) if (!one.isCutOff) this.#crash(one, 'crashes');
         return;
@@ -292,14 +299,12 @@ export class LabelFaults {
   #loseState(host: LabelHost): void {
     const { nodeId } = host;
     const { table } = host.mapper;
-    const { ledger, harm, coverage, hosts, parameters } = this.#site;
+    const { ledger, coverage, hosts, parameters } = this.#site;
     const isBusy = hosts.some(({ command, mapper }) => command !== null || !mapper.isOpen);
     if (parameters.losesStateAlone && (ledger.faultCount > 1 || isBusy)) return;
     this.#count(`node ${nodeId}: its daemon's state is lost`);
     coverage.saw('daemon state lost');
     host.loseState();
-    const lacksWitness = (parameters.witness === 'none' || harm.isWitnessHarmed) && excuse('no-witness');
-    if (lacksWitness) for (const disk of harm.sound) harm.hit(disk);
     if (table !== null) table.hasSeenFault = true;
     ledger.isStateLost = true;
     if (!parameters.integratedFlush && excuse('separate-marks'))

@@ -43,4 +43,28 @@ export const FIRST_WRITE_BUGS: readonly Mutation[] = [
     seed: 3_507_505_010,
     on: 'labels',
   },
+  {
+    ...change('daemon/src/logs/failed-marks.ts', 'isSound ? reply', 'true ? reply'),
+    name: 'failed marks: they are not saved',
+    seed: 11_211_530_192,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/logs/image-start.ts', 'unlogged: failedMarks()', 'unlogged: []'),
+    name: 'failed marks: the next table does not take them',
+    seed: 11_211_530_016,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/logs/failed-marks.ts', ' || !disk.areMarksDurable', ''),
+    name: 'failed marks: they are forgotten before the log has them',
+    seed: 11_211_530_325,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/devices/table-permits.ts', 'permit?.startsWith(SAVES_MARKS) === true', 'false'),
+    name: 'failed marks: a lost state makes all regions written',
+    seed: 11_211_530_003,
+    on: 'all faults and labels',
+  },
 ];

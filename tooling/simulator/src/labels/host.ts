@@ -30,7 +30,7 @@ export class LabelHost extends Host {
   readonly #site: LabelSite;
 
   constructor(site: LabelSite, nodeId: number, boot: number, machine: Machine) {
-    super(site, nodeId, boot, new Map());
+    super(site, nodeId, boot, machine.stateFiles);
     const io = new DiskIo(site, nodeId);
     this.#site = site;
     this.machine = machine;

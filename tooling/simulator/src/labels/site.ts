@@ -9,6 +9,8 @@ export interface Machine {
   /** As in /etc/machine-id. */
   readonly id: string;
   readonly witnessFile: WitnessFile;
+  /** The files in `stateDir`, by path. */
+  readonly stateFiles: Map<string, string>;
 }
 
 /** What the machines of a world with a labelled mirror share. */

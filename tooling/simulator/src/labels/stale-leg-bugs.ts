@@ -10,7 +10,7 @@ import {
   UNPROVEN_RETURNS,
   UNTESTED_SOURCES,
 } from '../undone-mends.js';
-import { UNGATED_REBUILDS } from './variants.js';
+import { LOST_STATE_HARMS_UNPROVEN_LEGS, UNGATED_REBUILDS } from './variants.js';
 
 export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
@@ -307,6 +307,17 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ),
     name: 'nodes that have kept their quorum wait for a witness',
     seed: 10_012_000_033,
+    given: LOST_STATE_HARMS_UNPROVEN_LEGS,
     on: 'all faults and shared labels',
+  },
+  {
+    ...change(
+      'daemon/src/logs/labelled-start.ts',
+      'isUnproven === true ? UNPROVEN',
+      'isUnproven === 0 ? UNPROVEN',
+    ),
+    name: 'a daemon waits for a witness, and does not say what it lacks',
+    seed: 11_211_000_045,
+    on: 'all faults and labels',
   },
 ];

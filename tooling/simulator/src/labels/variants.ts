@@ -188,10 +188,23 @@ export const FOUNDS_AT_ONCE = change(
   'false',
 );
 
+/** Tables are as an older daemon has left them: only the runtime state has their failed marks. */
+export const OLDER_TABLES = [
+  change('daemon/src/devices/table-permits.ts', 'SAVES_MARKS + randomBytes', 'randomBytes'),
+  change('daemon/src/logs/image-start.ts', 'unlogged: failedMarks()', 'unlogged: []'),
+  change('tooling/simulator/src/labels/world.ts', "return 'marks stay saved'", 'void 0'),
+];
+
+export const LOST_STATE_HARMS_UNPROVEN_LEGS = change(
+  'tooling/simulator/src/labels/faults.ts',
+  'ledger.isStateLost = true;',
+  'const { harm } = this.#site; if (parameters.witness === "none" || harm.isWitnessHarmed) for (const disk of harm.sound) harm.hit(disk); ledger.isStateLost = true;',
+);
+
 export const LOST_STATE_HARMS_LEGS = change(
   'tooling/simulator/src/labels/faults.ts',
-  'if (lacksWitness) for',
-  'for (const { mapper } of hosts) if (mapper.table) mapper.table.hasSeenFault = true; if (hosts.length > 1 || lacksWitness) for',
+  'ledger.isStateLost = true;',
+  'for (const { mapper } of hosts) if (mapper.table) mapper.table.hasSeenFault = true; const { harm } = this.#site; if (hosts.length > 1 || parameters.witness === "none" || harm.isWitnessHarmed) for (const disk of harm.sound) harm.hit(disk); ledger.isStateLost = true;',
 );
 
 export const ASKS_FOR_PULLED_LEGS = change(

@@ -22,6 +22,7 @@ import { Exposure } from './exposure.js';
 import { type FaultSite, LabelFaults } from './faults.js';
 import { LabelHost } from './host.js';
 import { LabelLedger } from './ledger.js';
+import { awaitsProof } from './missing-proof.js';
 import { LabelOperator } from './operator.js';
 import { describeLabelWorld, fullStepsOf, type LabelParameters, labelParametersOf } from './parameters.js';
 import type { Machine } from './site.js';
@@ -112,6 +113,7 @@ export class LabelWorld implements FaultSite {
     this.#machines = [...nodeIds, 0].map((id) => ({
       id: `machine${id}`,
       witnessFile: new WitnessFile(witness === 'none'),
+      stateFiles: new Map(),
     }));
     this.otherDisks = witness === 'device' ? [new LabelledDisk('witness', parameters, EMPTY)] : [];
     const witnesses = () => [
@@ -238,7 +240,11 @@ export class LabelWorld implements FaultSite {
     const used = Math.ceil(
       (parameters.hotRegions.length * (this.stepNumber + 1)) / fullStepsOf(parameters.clustered),
     );
-    const region = random.pick(parameters.hotRegions.slice(0, used));
+    // Programs repeat a write that has failed.
+    const region =
+      this.exposure.hasSavedMarks && host.kernel.live?.logFailure === true
+        ? random.pick(ledger.savedMarks)[0]
+        : random.pick(parameters.hotRegions.slice(0, used));
     if (random.chance(parameters.shares.reads)) host.submit(random.below(parameters.regionCount), false);
     else if (parameters.haveCaches && random.chance(parameters.shares.fsyncs)) host.submit(FLUSH, true);
     else if (!ledger.busy.has(region)) host.submit(region, true);
@@ -364,7 +370,7 @@ export class LabelWorld implements FaultSite {
     for (let region = 0; region < this.parameters.regionCount; region++) host.submit(region, false);
   }
 
-  /** I3: with a sound leg the mirror goes on by itself. After the repairs it becomes whole. */
+  /** I3: with a sound and proven leg the mirror goes on by itself. After the repairs it becomes whole. */
   async #heal(): Promise<void> {
     const { hosts, harm } = this;
     const waiting = (): string | null => {
@@ -382,11 +388,9 @@ export class LabelWorld implements FaultSite {
       await this.#reach(() => this.#badSectors.left, false);
     }
     this.#badSectors.repair();
-    const lacksWitness = this.parameters.witness === 'none' || harm.isWitnessHarmed;
-    const isUnproven = lacksWitness && this.legs.some((leg) => !leg.worksForAll);
-    if (harm.hasLostPeers && isUnproven && excuse('no-witness'))
-      for (const disk of harm.sound) harm.hit(disk);
-    if (harm.sound.length > 0 && !harm.isWitnessHarmed) await this.#reach(waiting, false);
+    if (harm.sound.length > 0 && !harm.isWitnessHarmed)
+      await this.#reach(() => (awaitsProof(this) ? null : waiting()), false);
+    this.#readExplanation();
     this.story?.('the operator repairs');
     for (const disk of this.disks) this.#faults.repair(disk);
     this.#repairWitness();
@@ -398,6 +402,13 @@ export class LabelWorld implements FaultSite {
       hosts.some(asksForRefresh) && this.legs.every((leg) => !leg.isClean(region));
     this.ledger.checkEqual(this.legs, isCopyDue);
     await this.#reach(() => this.#stillDirty(), false);
+  }
+
+  /** The operator learns that no leg is proven, and takes the steps that the daemon names. */
+  #readExplanation(): void {
+    if (!awaitsProof(this)) return;
+    this.coverage.saw('daemon waited for a leg or its witness, and said so');
+    for (const disk of this.harm.sound) this.harm.hit(disk);
   }
 
   #repairWitness(): void {
@@ -440,6 +451,7 @@ export class LabelWorld implements FaultSite {
   async #help(host: LabelHost): Promise<void> {
     const { random, operator, legs, ledger, parameters, harm } = this;
     const { mapper } = host;
+    this.#readExplanation();
     const lacksWitness = parameters.witness === 'none' || harm.isWitnessHarmed;
     // The last complete leg is dead or was pulled, or the last copy of the log is: only a new start helps.
     const lacksSource =
@@ -487,6 +499,7 @@ export class LabelWorld implements FaultSite {
     const { hosts, legs, parameters } = this;
     const hot = hosts.find(({ mapper }) => mapper.routes?.isHot);
     if (hot !== undefined) return `an extent of node ${hot.nodeId} stays hot`;
+    if (this.exposure.hasSavedMarks) return 'marks stay saved';
     const dirty = parameters.hotRegions.find((region) => legs.some((leg) => !leg.isClean(region)));
     const isSound = (): boolean =>
       hosts.every(({ daemon }) =>

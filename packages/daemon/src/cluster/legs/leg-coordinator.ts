@@ -73,7 +73,7 @@ export class LegCoordinator {
   everFailed: readonly string[] = [];
   /** The group's rebuild, while this node cannot identify the legs of its labelled table, and so copies nothing. */
   heldPlan: CopyPlan | null = null;
-  /** Its sources stay complete while this node is out of the group, because a drop waits for its fencing. */
+  /** Its sources stay complete for as long as this node reaches the disks, because a drop waits for its fencing. */
   lastPlan: CopyPlan | null = null;
   readonly devices: NodeDevices;
   readonly logDevice: string;

@@ -4,6 +4,7 @@ import { keyOf, sharedOf, UNREADABLE_LOG } from '@dmlog/legs/internal';
 import { judgeHeader, type LogParameters, readHeader, readImageRecord, writeImageRecord } from '@dmlog/log';
 import { distrustReason, hasDirtyRegion, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
+import { UNPROVEN } from '../../devices/labelled-store.js';
 import { stopStart } from '../../failover/block-stale-start.js';
 import type { ImageRead } from '../../logs/device-io.js';
 import type { FenceGate } from '../fencing/gate.js';
@@ -24,7 +25,6 @@ const RESTART_MS = 3000;
  */
 const RECONNECT_MS = 10_000;
 
-const UNPROVEN = 'a leg is missing, and no witness shows whether the mirror ran on it alone';
 const WAYS_OUT =
   'bring that leg back. Or take the mirror down everywhere, reboot the nodes whose I/O waits, and run dmlogctl up --force';
 
