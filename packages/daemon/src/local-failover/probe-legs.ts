@@ -79,6 +79,24 @@ export async function doubtDeadFirst(
 }
 
 /**
+ * As {@link doubtDeadFirst}, for a table that also has a stale or a new leg. Null: the first leg works, or no other
+ * complete one does. Never rejects.
+ */
+export async function doubtDeadSource(
+  record: RecordedLegs,
+  { devices = [], boot = null }: ImageSubject,
+): Promise<ImageDoubt | null> {
+  const [first] = devices;
+  const isComplete = matchLegs(record, devices, boot).map((leg) => leg?.staleSince === null);
+  if (first === undefined || !isComplete.includes(false) || !isComplete.includes(true, 1)) return null;
+  if ((await isReadable(first)) !== false) return null;
+  const isSource = await Promise.all(devices.map((leg, at) => at > 0 && isComplete[at] && isReadable(leg)));
+  const rightFirst = isSource.indexOf(true);
+  const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;
+  return rightFirst < 0 ? null : { reason, copies: false, rightFirst };
+}
+
+/**
  * `sync` overrules the record. But a change of legs chooses its first leg before the previous table ends, and that
  * leg may fail in between. Null: it has not, or no other leg is better. Never rejects.
  */

@@ -9,7 +9,7 @@ import { type DmsetupPair, stopStart } from '../failover/block-stale-start.js';
 import type { LegSearch } from '../failover/leg-search.js';
 import { surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop } from './held-table.js';
-import { doubtDeadFirst, doubtFailedFirst, flushLeg } from './probe-legs.js';
+import { doubtDeadFirst, doubtDeadSource, doubtFailedFirst, flushLeg } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 interface TableStartsInit {
@@ -92,7 +92,13 @@ export class TableStarts {
 
   async #judgeFirst(mirror: WatchedMirror, disk: DiskLog, subject: ImageSubject): Promise<ImageDoubt | null> {
     // A refused log stores no mark, so the kernel must hold its writes.
-    const dead = subject.hidesFailures === true ? null : await doubtDeadFirst(disk.legs, subject);
+    if (subject.hidesFailures === true) return null;
+    const record = mirror.labelled === undefined && !disk.hasLostState ? readImageRecord(disk.image) : null;
+    // Only the first leg would stay complete.
+    const losesSources = record !== null && record.tracksLegs !== true && record.hasSurvivors !== true;
+    const dead =
+      (await doubtDeadFirst(disk.legs, subject)) ??
+      (losesSources ? await doubtDeadSource(record, subject) : null);
     if (dead !== null) this.#demoteUnread(mirror, dead, subject);
     return dead;
   }

@@ -413,4 +413,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: 'hasLostLeg(previous())',
     replace: "previous()?.log.summary().needsTable === 'lost-writes'",
   },
+  {
+    name: 'a table with a new leg copies from a dead first leg, and makes the other source stale',
+    seed: 11_113_000_583,
+    on: 'dead log and dead legs',
+    file: 'packages/daemon/src/local-failover/table-starts.ts',
+    find: 'losesSources ?',
+    replace: 'false ?',
+  },
 ];
