@@ -706,6 +706,8 @@ const STORY_SEEDS = [
   11_211_530_192,
   // Without a witness: the state is lost, and a leg is pulled before the log is read again.
   11_211_000_045,
+  // The first leg dies while a replacement waits for the log device, and the record no longer tracks the legs.
+  11_113_000_583,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -17,6 +17,7 @@ import type { DeviceWait } from './log-device-retry.js';
 /** RESUME waits for this flush, and the kernel repeats a request after 15 s. */
 const LEAVING_FLUSH_MS_MAX = 5000;
 
+const UNREAD = 'its log cannot be read';
 const LAST_RESORT =
   'If a leg is lost for good and there is no witness, reboot, and start the mirror with dmlogctl up --force';
 
@@ -91,6 +92,15 @@ export class LabelledStart {
     await withTimeout(Promise.allSettled(leaving.map((leg) => flush([leg]))), LEAVING_FLUSH_MS_MAX);
   }
 
+  /** The previous daemon may have held this table. If its log is still unusable, the operator is told again. */
+  restored(): void {
+    const { facts, labelled } = this.#mirror;
+    if (facts.isHeld)
+      labelled?.findLog().catch((error: Error) => {
+        if (this.#mirror.isLive) this.#report(labelled.lacksProof?.(error) === true ? UNPROVEN : UNREAD);
+      });
+  }
+
   /** Wraps {@link DiskLog.imageRead}. */
   imageRead(errno: number, effects: Effects, subject: ImageSubject | null): string | null {
     const { afterFailedFlush = 'holds' } = this.#mirror.labelled ?? {};
@@ -120,7 +130,7 @@ export class LabelledStart {
   #obstacleOf(errno: number, subject: ImageSubject | null): string | null {
     // A held log writes nothing, and the kernel may be writing this leg without marks. So all regions become dirty.
     if (errno !== 0 && this.#isLone && this.#hasLostMarks) return null;
-    if (errno !== 0) return this.#mirror.labelled?.isUnproven === true ? UNPROVEN : 'its log cannot be read';
+    if (errno !== 0) return this.#mirror.labelled?.isUnproven === true ? UNPROVEN : UNREAD;
     // This happens during the removal of the device. The record would go on describing the previous table.
     if (subject === null) return 'its legs cannot be probed';
     const { doubt, legs } = subject;
@@ -154,14 +164,18 @@ export class LabelledStart {
   }
 
   #fail(why: string, effects: Effects): void {
+    this.#report(why);
+    this.#hold(effects);
+  }
+
+  #report(why: string): void {
     const { uuid, failover } = this.#mirror;
     const next = failover === null ? `. Then: dmlogctl refresh ${uuid}` : '';
-    const lastResort = this.#disk.hasLostState ? `. ${LAST_RESORT}` : '';
+    const lastResort = this.#disk.hasLostState || why === UNPROVEN ? `. ${LAST_RESORT}` : '';
     this.#logger.error(
       { uuid, mirror: this.#table.dmName },
       `A NEW TABLE CANNOT BEGIN: ${why}. Writes ${this.#isLone ? 'fail' : 'wait'} until a leg with all data and the witness work${next}${lastResort}`,
     );
-    this.#hold(effects);
   }
 
   #hold(effects: Effects): void {

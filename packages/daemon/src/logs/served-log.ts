@@ -447,6 +447,7 @@ export class ServedLog implements Served, IoTable {
     this.#lookup.lookUp();
     this.#resync?.restored();
     if (!disk?.needsImage) {
+      this.#start?.restored();
       this.#inspectTable();
       return Promise.resolve();
     }

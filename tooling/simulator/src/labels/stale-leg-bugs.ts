@@ -320,4 +320,10 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 11_211_000_045,
     on: 'all faults and labels',
   },
+  {
+    ...change('daemon/src/logs/served-log.ts', 'this.#start?.restored();', ''),
+    name: 'the next daemon does not say why a table is held',
+    seed: 6_311_505_034,
+    on: 'all faults and labels',
+  },
 ];
