@@ -44,6 +44,8 @@ const PROOF_ATTEMPTS = 8;
 const PROOF_PAUSE_MS = 250;
 
 export const UNPROVEN = 'a leg is missing, and no witness shows whether the mirror ran on it alone';
+export const LAST_RESORT =
+  'If a leg is lost for good and there is no witness, reboot, and start the mirror with dmlogctl up --force';
 
 /** Finds and opens the disks that may be legs of the mirror. */
 export interface LabelledDisks {
@@ -219,7 +221,14 @@ class LabelledMirror implements LabelledLegs {
 
   readonly findLog: LabelledLegs['findLog'] = async () => {
     await this.lookAtNextTable();
-    return this.copies.findLog();
+    return this.copies.findLog().catch((error: Error) => {
+      const { mirror, logger } = this.#init;
+      const wasUnproven = this.isUnproven;
+      this.isUnproven = this.lacksProof(error);
+      if (this.isUnproven && !wasUnproven)
+        logger?.error({ uuid: logUuidOf(mirror) }, `I/O waits, because ${UNPROVEN}. ${LAST_RESORT}`);
+      throw error;
+    });
   };
 
   readonly findSources: LabelledLegs['findSources'] = async () => (await this.findLog()).sources;

@@ -95,7 +95,7 @@ export interface LogDevices {
 export interface LabelledLegs {
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed?: ReadonlySet<string>;
-  /** The last read of the image has failed only for want of the witness or of a missing leg. */
+  /** The last read of the image, or a search since, has failed only for want of the witness or of a missing leg. */
   readonly isUnproven?: boolean;
   /** The legs that had left the epoch when the image was last read. */
   readonly leftLegs?: readonly string[];

@@ -5,7 +5,7 @@ import { DiskLog, type Effects, readImageRecord } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import { UNPROVEN } from '../devices/labelled-store.js';
+import { LAST_RESORT, UNPROVEN } from '../devices/labelled-store.js';
 import { savesMarks } from '../devices/table-permits.js';
 import { leavingLegs } from '../local-failover/held-table.js';
 import type { ServedLegs } from '../local-failover/served-legs.js';
@@ -18,8 +18,6 @@ import type { DeviceWait } from './log-device-retry.js';
 const LEAVING_FLUSH_MS_MAX = 5000;
 
 const UNREAD = 'its log cannot be read';
-const LAST_RESORT =
-  'If a leg is lost for good and there is no witness, reboot, and start the mirror with dmlogctl up --force';
 
 type Table = Served & { readonly copier: Copier | undefined };
 
@@ -97,7 +95,8 @@ export class LabelledStart {
     const { facts, labelled } = this.#mirror;
     if (facts.isHeld)
       labelled?.findLog().catch((error: Error) => {
-        if (this.#mirror.isLive) this.#report(labelled.lacksProof?.(error) === true ? UNPROVEN : UNREAD);
+        // The search itself reports a missing proof.
+        if (this.#mirror.isLive && labelled.lacksProof?.(error) !== true) this.#report(UNREAD);
       });
   }
 
@@ -171,7 +170,7 @@ export class LabelledStart {
   #report(why: string): void {
     const { uuid, failover } = this.#mirror;
     const next = failover === null ? `. Then: dmlogctl refresh ${uuid}` : '';
-    const lastResort = this.#disk.hasLostState || why === UNPROVEN ? `. ${LAST_RESORT}` : '';
+    const lastResort = this.#disk.hasLostState ? `. ${LAST_RESORT}` : '';
     this.#logger.error(
       { uuid, mirror: this.#table.dmName },
       `A NEW TABLE CANNOT BEGIN: ${why}. Writes ${this.#isLone ? 'fail' : 'wait'} until a leg with all data and the witness work${next}${lastResort}`,

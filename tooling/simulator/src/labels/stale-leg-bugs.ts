@@ -321,7 +321,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     on: 'all faults and labels',
   },
   {
-    ...change('daemon/src/logs/served-log.ts', 'this.#start?.restored();', ''),
+    ...change('daemon/src/devices/labelled-store.ts', 'this.isUnproven && !wasUnproven', 'false'),
     name: 'the next daemon does not say why a table is held',
     seed: 6_311_505_034,
     on: 'all faults and labels',
