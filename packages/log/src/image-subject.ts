@@ -286,7 +286,9 @@ export function legsOfTable(
     .map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
   const findable = missing.filter(({ identity }) => !isLabelled || identity !== null);
   const awaited = inTable.length + findable.length < 2 ? missing : findable;
-  const all = { devices: [...inTable, ...awaited], inTable: inTable.length, boot };
+  // The legs that left first are forgotten, and are new if they come back.
+  const room = Math.max(0, RECORD_LEGS_MAX - inTable.length);
+  const all = { devices: [...inTable, ...awaited.slice(0, room)], inTable: inTable.length, boot };
   const judged = (isWhole ? wholeLegs(all) : all).devices.map((leg, i) =>
     isUnproven({ devices: found, unproven }, i) ? { ...leg, staleSince: leg.staleSince ?? now } : leg,
   );

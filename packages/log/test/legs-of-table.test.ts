@@ -26,6 +26,18 @@ it.each([
   expect(after.devices.map(({ name }) => name).join('')).toBe(recorded);
 });
 
+it('forgets the legs that left first, so that the record has room for a new one', () => {
+  const before = {
+    devices: [leg('a'), ...[...'bcdefghi'].map((name) => leg(name, 1))],
+    inTable: 1,
+    boot: null,
+  };
+  const devices = [leg('a'), leg('z')];
+  const subject = { legs: devices.map(({ identity }) => identity), devices, doubt: null };
+  const after = legsOfTable(before, subject, 'default', { isOld: true, isBelieved: true, isWhole: false });
+  expect(after.devices.map(({ name }) => name).join('')).toBe('azbcdefgh');
+});
+
 it('never calls a leg complete whose identity is a guess', () => {
   const devices = ['a', 'b', 'c'].map((identity, i) => ({
     ...{ identity, deviceNumber: `8:${i}`, sequence: null, offsetSectors: 0, name: '' },
