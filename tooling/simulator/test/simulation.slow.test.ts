@@ -708,6 +708,10 @@ const STORY_SEEDS = [
   11_211_000_045,
   // The first leg dies while a replacement waits for the log device, and the record no longer tracks the legs.
   11_113_000_583,
+  // A core log's first leg dies, the table is reloaded by hand, and the daemon dies in the suspend.
+  11_101_000_361, 11_401_000_460,
+  // So many legs are replaced under a log in memory that an image could not record all the missing ones.
+  11_513_000_148,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

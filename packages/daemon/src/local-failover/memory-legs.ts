@@ -3,11 +3,14 @@
  * state file while a leg is stale, and for ever once its log device has failed.
  */
 
+import { parseJson } from '@dmlog/base';
+import { SavedLegsSchema } from '@dmlog/control/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import { findSavedLegs, type MirrorKey, matchLegs, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
 import { SAVED_LEGS, StateFiles, stateFileNameOf } from '../failover/state-dir.js';
+import type { RuntimeRecord } from '../state/runtime-record.js';
 
 /** A daemon without failover reads the state files too, because it must not trust an outdated log either. */
 export function openLegsDirectory(
@@ -39,8 +42,8 @@ export class LegsDirectory {
     return [...this.#files.all.values()];
   }
 
-  of(uuid: string, targetSectors?: number): MemoryLegs {
-    return new MemoryLegs({ uuid, targetSectors }, this);
+  of(uuid: string, targetSectors?: number, kept?: KeptLegs): MemoryLegs {
+    return new MemoryLegs({ uuid, targetSectors }, this, kept);
   }
 
   /** Changes a mirror's state file, after all earlier changes. False: the mirror must not be written yet. */
@@ -96,6 +99,13 @@ function covers(before: SavedLegs, saved: SavedLegs): boolean {
 
 type Table = Pick<SavedLegs, 'uuid' | 'targetSectors'>;
 
+/** A table's legs in the runtime state. A whole mirror has no state file, and an ended table cannot be surveyed. */
+interface KeptLegs {
+  readonly record: RuntimeRecord | null;
+  /** The previous daemon has served this table. */
+  readonly isRestored: boolean;
+}
+
 /** The state file of one table's mirror. */
 export class MemoryLegs {
   /** The legs of the live table. Null: the daemon has not read them, or a log device records them. */
@@ -104,8 +114,14 @@ export class MemoryLegs {
   #writes = 0;
   readonly #table: Table;
   readonly #directory: LegsDirectory;
+  readonly #restored: SavedLegs | null;
+  #kept: RuntimeRecord | null;
 
-  constructor(table: Table, directory: LegsDirectory) {
+  constructor(table: Table, directory: LegsDirectory, kept?: KeptLegs) {
+    this.#kept = kept?.record ?? null;
+    // An earlier table may have had this name.
+    if (kept?.isRestored === false) this.#kept?.write(null);
+    this.#restored = kept?.isRestored === true ? parseJson(SavedLegsSchema, this.#kept?.read() ?? '') : null;
     this.#table = table;
     this.#of = { uuid: table.uuid, devices: [] };
     this.#directory = directory;
@@ -129,6 +145,13 @@ export class MemoryLegs {
     return findSavedLegs(this.#directory.all, this.#of);
   }
 
+  /** {@link legs} as the previous daemon had them. Null also if it has made one stale in the state file since. */
+  get restoredLegs(): RecordedLegs | null {
+    const restored = this.#restored;
+    const saved = restored && this.saved;
+    return restored !== null && (saved === null || covers(restored, saved)) ? restored : null;
+  }
+
   get isWriting(): boolean {
     return this.#writes > 0;
   }
@@ -141,8 +164,17 @@ export class MemoryLegs {
       const since = Math.floor(Date.now() / 1000);
       return { failedLog: before?.failedLog ?? (device === undefined ? undefined : { device, since }) };
     });
-    if (isKept) this.legs = legs;
-    return isKept;
+    if (!isKept) return false;
+    this.legs = legs;
+    const { devices, inTable, boot } = legs;
+    this.#kept?.write({ ...this.#table, devices, inTable, boot });
+    return true;
+  }
+
+  /** The table is gone. */
+  discard(): void {
+    this.#kept?.write(null);
+    this.#kept = null;
   }
 
   /** Saves the stamp of the image that is the mirror's log from now on, and that records its legs. */

@@ -145,7 +145,14 @@ export class LocalLogs implements LogKind {
             allocateBlock: () => this.#init.allocateImage(blockBytes),
             onFound: () => served.recordFound(),
           });
-    const kept = [guard ?? this.#keepEpoch(init, log, isInherited), file];
+    // No log in memory stands in for the copies on the legs.
+    const memoryLegs = log.parameters.labelled
+      ? null
+      : (legsDirectory?.of(name.uuid, log.parameters.targetSectors, {
+          record: sharedRecord(this.#init.state, keyOf(name), 'table'),
+          isRestored: isInherited && log.state !== 'constructed',
+        }) ?? null);
+    const kept = [guard ?? this.#keepEpoch(init, log, isInherited), memoryLegs, file];
     const served: ServedLog = new ServedLog({
       name,
       log,
@@ -166,10 +173,7 @@ export class LocalLogs implements LogKind {
       survivorProbe: this.#init.survivorProbe,
       commandEnded: this.#init.commandEnded,
       savedMarks: this.#init.savedMarks,
-      // No log in memory stands in for the copies on the legs.
-      memoryLegs: log.parameters.labelled
-        ? null
-        : (legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null),
+      memoryLegs,
       tables: () => this.#init.tablesOf(name.uuid),
       checkHotWrites: () => this.#init.checkHotWrites(name.uuid),
     });

@@ -14,6 +14,7 @@ const MarksFile = z.object({
 });
 type MarksFile = z.infer<typeof MarksFile>;
 
+const NO_REGIONS: RegionRuns = [];
 export const ALL_REGIONS: RegionRuns = [[0, 2 ** 32]];
 
 const DAMAGED = "a list of marks that a mirror's log lacks cannot be read: all its regions will be copied";
@@ -30,12 +31,12 @@ export class SavedMarks {
     this.#files.read();
   }
 
-  /** Opens no file. The runs may reach past the mirror's end. */
+  /** Opens no file, as it is called after each write of the log. The runs may reach past the mirror's end. */
   of(uuid: string): RegionRuns {
     const { all, damaged } = this.#files;
-    if (all.size === 0 && damaged.size === 0) return [];
+    if (all.size === 0 && damaged.size === 0) return NO_REGIONS;
     const name = stateFileNameOf(uuid);
-    return all.get(name)?.regions ?? (damaged.has(name) ? ALL_REGIONS : []);
+    return all.get(name)?.regions ?? (damaged.has(name) ? ALL_REGIONS : NO_REGIONS);
   }
 
   /** These regions are on stable media when this resolves. */

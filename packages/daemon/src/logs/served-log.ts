@@ -317,7 +317,7 @@ export class ServedLog implements Served, IoTable {
 
   get inheritedLegs(): RecordedLegs | null {
     const { facts } = this.#mirrorLegs;
-    return facts.hasWrongFirst ? facts.inherited : null;
+    return facts.hasWrongFirst ? facts.inherited : (this.#memory?.restoredLegs ?? null);
   }
 
   get hasHeldWrites(): boolean {

@@ -200,7 +200,7 @@ export interface Served {
   readonly checksResume?: boolean;
   /** The legs as the log device records them. Absent or null: there is no record. */
   readonly recordedLegs?: RecordedLegs | null;
-  /** If this table was refused at its RESUME: the legs of the previous table. */
+  /** If this table was refused at its RESUME: the legs of the previous table. Else those that the previous daemon knew. */
   readonly inheritedLegs?: RecordedLegs | null;
   /** The legs may differ until the next table, and the log does not know it. */
   readonly hasLostWrites?: boolean;

@@ -241,7 +241,16 @@ export function stateNotUsed(problem: string): string {
   return `the state of a log is not used: ${problem}; if its mirror is live, the kernel reconnects by itself, a core log then copies everything, and a disk log is dirty as a whole until its mirror is suspended and resumed`;
 }
 
-type RecordTopic = 'claims' | 'epoch' | 'fencing' | 'kernels' | 'legs' | 'length' | 'record' | 'repairs';
+type RecordTopic =
+  | 'claims'
+  | 'epoch'
+  | 'fencing'
+  | 'kernels'
+  | 'legs'
+  | 'length'
+  | 'record'
+  | 'repairs'
+  | 'table';
 
 /** See {@link RuntimeState.record}. Null: nothing is kept for the next daemon. */
 export const sharedRecord = (

@@ -421,4 +421,20 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: 'losesSources ?',
     replace: 'false ?',
   },
+  {
+    name: "a restart in a reload forgets a core log's legs, and the next table copies from a dead one",
+    seed: 11_401_000_460,
+    on: 'dead legs',
+    file: 'packages/daemon/src/logs/served-log.ts',
+    find: 'this.#memory?.restoredLegs',
+    replace: 'null',
+  },
+  {
+    name: 'missing legs outgrow the record',
+    seed: 11_513_000_148,
+    on: 'dead log and dead legs',
+    file: 'packages/log/src/image-subject.ts',
+    find: 'awaited.slice(0, room)',
+    replace: 'awaited',
+  },
 ];
