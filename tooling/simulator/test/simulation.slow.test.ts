@@ -712,6 +712,8 @@ const STORY_SEEDS = [
   11_101_000_361, 11_401_000_460,
   // So many legs are replaced under a log in memory that an image could not record all the missing ones.
   11_513_000_148,
+  // The first leg dies during a replacement, and the daemon dies before it has recorded that.
+  11_601_000_036,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

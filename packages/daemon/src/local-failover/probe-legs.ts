@@ -106,7 +106,9 @@ export async function doubtFailedFirst(
 ): Promise<ImageDoubt | null> {
   const had = previous?.devices.slice(0, previous.inTable) ?? [];
   const entries = devices.map(({ deviceNumber }) => had.find((leg) => leg.deviceNumber === deviceNumber));
-  if (entries[0]?.staleSince == null || hidesFailures) return null;
+  if (entries[0] === undefined || hidesFailures) return null;
+  // The daemon that met the failure may have died before it recorded that.
+  if (entries[0].staleSince === null && (await isReadable(entries[0])) !== false) return null;
   const isSource = await Promise.all(entries.map((leg) => leg?.staleSince === null && isReadable(leg)));
   const rightFirst = isSource.indexOf(true);
   const reason = `the first leg, ${entries[0].name}, has failed since this table was loaded`;

@@ -437,4 +437,12 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     find: 'awaited.slice(0, room)',
     replace: 'awaited',
   },
+  {
+    name: 'a table with sync copies from a dead first leg whose failure the previous daemon has not recorded',
+    seed: 11_601_000_036,
+    on: 'dead legs',
+    file: 'packages/daemon/src/local-failover/probe-legs.ts',
+    find: ' && (await isReadable(entries[0])) !== false',
+    replace: '',
+  },
 ];
