@@ -707,7 +707,9 @@ const STORY_SEEDS = [
   // Without a witness: the state is lost, and a leg is pulled before the log is read again.
   11_211_000_045,
   // The first leg dies while a replacement waits for the log device, and the record no longer tracks the legs.
+  // In the second the runtime state is lost too.
   11_113_000_583,
+  11_713_000_571,
   // A core log's first leg dies, the table is reloaded by hand, and the daemon dies in the suspend.
   11_101_000_361, 11_401_000_460,
   // So many legs are replaced under a log in memory that an image could not record all the missing ones.

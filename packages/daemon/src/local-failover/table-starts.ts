@@ -93,7 +93,7 @@ export class TableStarts {
   async #judgeFirst(mirror: WatchedMirror, disk: DiskLog, subject: ImageSubject): Promise<ImageDoubt | null> {
     // A refused log stores no mark, so the kernel must hold its writes.
     if (subject.hidesFailures === true) return null;
-    const record = mirror.labelled === undefined && !disk.hasLostState ? readImageRecord(disk.image) : null;
+    const record = mirror.labelled === undefined ? readImageRecord(disk.image) : null;
     // Only the first leg would stay complete.
     const losesSources = record !== null && record.tracksLegs !== true && record.hasSurvivors !== true;
     const dead =
