@@ -716,6 +716,8 @@ const STORY_SEEDS = [
   11_513_000_148,
   // The first leg dies during a replacement, and the daemon dies before it has recorded that.
   11_601_000_036,
+  // A halted node loses its state and misses a growth. Its kernel reconnects while the other node grows again.
+  11_912_420_057,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

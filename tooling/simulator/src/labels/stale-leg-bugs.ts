@@ -326,4 +326,14 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 6_311_505_034,
     on: 'all faults and labels',
   },
+  {
+    ...change(
+      'daemon/src/cluster/replicas/judge-founder.ts',
+      'if (hasGrown(image, parameters))',
+      'if (false)',
+    ),
+    name: 'a node that has missed a growth founds the log at its reconnect',
+    seed: 11_912_420_057,
+    on: 'all faults and shared labels',
+  },
 ];

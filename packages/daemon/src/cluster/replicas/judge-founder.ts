@@ -172,6 +172,12 @@ async function judgeReconnect(
   if (image === null) return (await hasFailover()) ? UNREAD : null;
   if (!(await isProven(coordinator)))
     return { legs: [], doubt: { reason: `${UNPROVEN}: ${WAYS_OUT}`, copies: false } };
+  // This node was halted for a growth. The refusal makes it read the recorded length (`Growth`).
+  if (hasGrown(image, parameters))
+    return {
+      legs: [],
+      doubt: { reason: 'the mirror has grown, and this node has yet to follow', copies: false },
+    };
   if (parameters.labelled === true || recordFault(image) !== null) return null;
   // The table of a degraded mirror is replaced if it has other legs than the record.
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;
@@ -243,14 +249,17 @@ async function refuseUnproven(
   return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
 }
 
-/** Another node has grown a labelled mirror since `up` read its length. This table could never write the log. */
+/** Such a table could never write the log. */
+const hasGrown = (image: Uint8Array, { labelled, targetSectors }: LogParameters): boolean =>
+  labelled === true && (readImageRecord(image)?.targetSectors ?? 0) > targetSectors;
+
+/** Another node has grown a labelled mirror since `up` read its length. */
 function refuseShorter(
   subject: ImageSubject | null,
   image: Uint8Array,
-  { labelled, targetSectors }: LogParameters,
+  parameters: LogParameters,
 ): ImageSubject | null {
-  if (subject === null || labelled !== true || (readImageRecord(image)?.targetSectors ?? 0) <= targetSectors)
-    return subject;
+  if (subject === null || !hasGrown(image, parameters)) return subject;
   const reason = 'the mirror has grown: run dmlogctl up again';
   return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
 }
