@@ -718,6 +718,8 @@ const STORY_SEEDS = [
   11_601_000_036,
   // A halted node loses its state and misses a growth. Its kernel reconnects while the other node grows again.
   11_912_420_057,
+  // A cluster drops a leg, and the other dies before it has the record. Only a forced start helps.
+  12_012_570_025,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -336,4 +336,10 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 11_912_420_057,
     on: 'all faults and shared labels',
   },
+  {
+    ...change('daemon/src/cluster/legs/leg-coordinator.ts', 'return isUnrecorded &&', 'return false &&'),
+    name: 'a halted cluster does not say that its last leg takes no record',
+    seed: 12_012_570_025,
+    on: 'all faults and shared labels',
+  },
 ];

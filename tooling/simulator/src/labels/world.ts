@@ -459,7 +459,7 @@ export class LabelWorld implements FaultSite {
       (harm.needsWord && ledger.areSourcesDead) ||
       ledger.isWitnessAhead ||
       ledger.isGroupAhead ||
-      this.hosts.every(isHaltedForDeadLeg) ||
+      (this.hosts.every(isHaltedWithDeadLeg) && this.hosts.some(waitsForLeg)) ||
       (lacksWitness && harm.needsWord && this.hosts.some(asksForReboot)) ||
       (lacksWitness && harm.needsWord && ledger.isStateLost && lacksLocalLog(host, ledger)) ||
       this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
@@ -544,10 +544,11 @@ const asksForReboot = ({ daemon }: LabelHost): boolean =>
   daemon?.running?.status().logs.some(({ cluster }) => cluster?.refusal?.includes('reboot')) === true;
 
 /** clusterd says that it waits for a dead leg, because the others failed earlier. md too needs force then. */
-const isHaltedForDeadLeg = ({ kernel, mapper, daemon }: LabelHost): boolean =>
-  daemon?.running?.status().logs.some(({ cluster }) => cluster?.legTrouble != null) === true &&
-  kernel.suspended &&
-  mapper.table?.paths.some(({ disk }) => disk?.state === 'dead') === true;
+const waitsForLeg = ({ daemon }: LabelHost): boolean =>
+  daemon?.running?.status().logs.some(({ cluster }) => cluster?.legTrouble != null) === true;
+
+const isHaltedWithDeadLeg = ({ kernel, mapper }: LabelHost): boolean =>
+  kernel.suspended && mapper.table?.paths.some(({ disk }) => disk?.state === 'dead') === true;
 
 /** singled trusts no copy of the log while a leg of its table or epoch is lost, and asks for a reboot. */
 const lacksLocalLog = ({ daemon, mapper }: LabelHost, { isLeavingLegDead }: LabelLedger): boolean =>

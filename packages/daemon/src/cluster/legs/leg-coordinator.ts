@@ -183,9 +183,17 @@ export class LegCoordinator {
 
   /** Why this node's I/O waits until an operator repairs a leg, or null. */
   get trouble(): string | null {
-    const { whySuspended, report } = this.#follower;
-    const obstacle = this.directive?.obstacle;
-    return whySuspended ?? (report.failed.length > 0 && obstacle?.isLasting === true ? obstacle.why : null);
+    const { whySuspended, report, state } = this.#follower;
+    const { obstacle, halt = null } = this.directive ?? {};
+    if (whySuspended !== null) return whySuspended;
+    if (report.failed.length > 0 && obstacle?.isLasting === true) return obstacle.why;
+    // A record that may have reached a leg cannot be taken back. Only the writer knows that its write fails.
+    const { image, parameters } = this.#init.host.replica;
+    const isUnrecorded =
+      halt !== null && state.isHalted && this.#leader !== null && image?.deviceStatus === 'D';
+    return isUnrecorded && parameters.labelled === true
+      ? 'the legs that are to stay do not take the log'
+      : null;
   }
 
   /** A reload with the dead leg would get in the way of the change, and have its regions given up. */
