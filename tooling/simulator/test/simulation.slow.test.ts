@@ -720,6 +720,8 @@ const STORY_SEEDS = [
   11_912_420_057,
   // A cluster drops a leg, and the other dies before it has the record. Only a forced start helps.
   12_012_570_025,
+  // A cluster's only source cannot read a region at its first write. The disks have old data.
+  12_112_000_202,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -23,7 +23,10 @@ export interface CopiesAccess extends WitnessAccess {
   wanted?(label: Label): readonly string[];
   /** The record wants this leg, and its copy is out. */
   onFailed?(leg: string, error: unknown): void;
-  /** Such legs were not prepared for a first write. Called each time, before any copy calls the region written. */
+  /**
+   * Such legs were not prepared for a first write. None: no source could be read. Called each time, before any copy
+   * calls the region written.
+   */
   onUnprepared?(legs: readonly string[], regions: readonly number[]): void;
 }
 

@@ -2,7 +2,7 @@ import type { RecordedLeg } from '@dmlog/log';
 import { SECTOR_BYTES } from '@dmlog/protocol';
 import type { CopiesAccess } from './copies-access.js';
 import { type Piece, writePieces } from './copy-content.js';
-import { type Allocate, allEnded, type LabelledDisk } from './labelled-disk.js';
+import { allEnded, type LabelledDisk } from './labelled-disk.js';
 import type { Layout } from './layout.js';
 
 /** The regions that are under way at once on a leg take up to this much memory. */
@@ -21,13 +21,13 @@ type OnEach = (legs: readonly LabelledDisk[], work: (leg: LabelledDisk) => Promi
 export class FirstWrites {
   /** Whether the leg may hold other data. */
   readonly isUsed: (leg: LabelledDisk) => boolean;
-  readonly #allocate: Allocate;
+  readonly #access: CopiesAccess;
   /** Zeros, unless the mirror is clustered. */
   #buffer: Uint8Array | null = null;
 
-  constructor({ allocate, assumesUsed = false }: CopiesAccess) {
-    this.#allocate = allocate;
-    this.isUsed = ({ label }) => assumesUsed || label.hasOldData;
+  constructor(access: CopiesAccess) {
+    this.#access = access;
+    this.isUsed = ({ label }) => access.assumesUsed === true || label.hasOldData;
   }
 
   async prepare(
@@ -45,9 +45,12 @@ export class FirstWrites {
       .flatMap(({ identity }) => legs.find((leg) => leg.label.leg === identity) ?? [])
       .sort((a, b) => Number(a.label.hasOldData) - Number(b.label.hasOldData));
     for (let at = 0; at < regions.length; at += perBatch) {
-      const pieces = this.#piecesOf(regions.slice(at, at + perBatch), label);
+      const batch = regions.slice(at, at + perBatch);
+      const pieces = this.#piecesOf(batch, label);
       const targets = label.isClustered ? await readSource(pieces, sources, legs, used) : used;
-      await onEach(targets, ({ disk }) => writePieces(disk, pieces));
+      // A resync copies around bad sectors.
+      if (targets === null) this.#access.onUnprepared?.([], batch);
+      else await onEach(targets, ({ disk }) => writePieces(disk, pieces));
     }
   }
 
@@ -55,7 +58,7 @@ export class FirstWrites {
     regions: readonly number[],
     { dataOffsetSectors, lengthSectors, regionSectors }: Layout,
   ): Piece[] {
-    this.#buffer ??= this.#allocate(BATCH_BYTES);
+    this.#buffer ??= this.#access.allocate(BATCH_BYTES);
     const buffer = this.#buffer;
     return regions.map((region, i) => {
       const sectors = Math.min(regionSectors, lengthSectors - region * regionSectors);
@@ -68,13 +71,13 @@ export class FirstWrites {
   }
 }
 
-/** Fills the pieces from the first source that can be read. Returns the legs that may differ from it. */
+/** Fills the pieces from the first source that can be read. Returns the legs that may differ from it. Null: none can. */
 async function readSource(
   pieces: readonly Piece[],
   sources: readonly LabelledDisk[],
   legs: readonly LabelledDisk[],
   used: readonly LabelledDisk[],
-): Promise<LabelledDisk[]> {
+): Promise<LabelledDisk[] | null> {
   for (const source of sources) {
     const isRead = await allEnded(
       pieces.map(({ bytes, position }) => source.disk.read(bytes, position)),
@@ -84,5 +87,5 @@ async function readSource(
     );
     if (isRead) return (used.includes(source) ? legs : used).filter((leg) => leg !== source);
   }
-  return [];
+  return null;
 }

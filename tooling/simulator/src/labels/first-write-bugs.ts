@@ -44,6 +44,12 @@ export const FIRST_WRITE_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
+    ...change('legs/src/labels/first-writes.ts', 'this.#access.onUnprepared?.([], batch)', ''),
+    name: 'first write: a region that no source could read becomes clean',
+    seed: 12_112_000_202,
+    on: 'all faults and shared labels',
+  },
+  {
     ...change('daemon/src/logs/failed-marks.ts', 'isSound ? reply', 'true ? reply'),
     name: 'failed marks: they are not saved',
     seed: 11_211_530_192,
