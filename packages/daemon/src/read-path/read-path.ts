@@ -340,6 +340,8 @@ export class ReadPath {
   /** The next table would forget which legs have failed a read. Never rejects. */
   async #keepUnread(reads: InspectedDevice): Promise<void> {
     const legs = legsIn(reads.lines[0] ?? '');
+    // After `down` and `up` this is another device, whose count begins anew.
+    if (legs.length < 2) this.#events = reads.events;
     if (reads.events === this.#events || legs.length < 2) return;
     const failed = await this.#unreadLegs(reads).catch((): string[] => []);
     for (const leg of legs) if (failed.includes(leg.device)) void this.#repairs.beginLater(leg);
