@@ -722,6 +722,10 @@ const STORY_SEEDS = [
   12_012_570_025,
   // A cluster's only source cannot read a region at its first write. The disks have old data.
   12_112_000_202,
+  // A reload waits for the lock, while a failover loads a table whose writes wait for the witness.
+  12_211_001_196,
+  // After `down` and `up` a direct read fails, and the new read device has the event count of the old one.
+  12_211_000_898,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -124,6 +124,11 @@ export class Reloader {
       const run = this.#run;
       const reload = () => reloadMirrors(run, uuid, (lines, name) => completeLegsFirst(run, name, lines));
       const mirrors = await withDaemonLock(this.#lock, this.#logger, uuid, async (isLate) => {
+        // The holder of the lock may have replaced the table, and a suspend fails writes that the next one keeps waiting.
+        if (!host.wantsReload) {
+          this.resetDelay(host);
+          return null;
+        }
         if (isLate && (await isBeingReplaced(run, host))) return null;
         const found = await reload();
         const isBlocked = found.some(({ outcome }) => outcome === 'at-work');

@@ -342,4 +342,16 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 12_012_570_025,
     on: 'all faults and shared labels',
   },
+  {
+    ...change('daemon/src/logs/reloader.ts', 'if (!host.wantsReload) {', 'if (false) {'),
+    name: 'a reload that has waited for the lock suspends the next table',
+    seed: 12_211_001_196,
+    on: 'all faults and labels',
+  },
+  {
+    ...change('daemon/src/read-path/read-path.ts', 'if (legs.length < 2) this.#events = reads.events;', ''),
+    name: 'the read path keeps the event count of a removed device',
+    seed: 12_211_000_898,
+    on: 'all faults and labels',
+  },
 ];
