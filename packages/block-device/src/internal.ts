@@ -44,6 +44,7 @@ export { confirmLostBlock, failsOnly, isRewritten } from './lost-block.js';
 export { canRead, canReadPage, findReadable, flushDevices, isUsable } from './missing-legs.js';
 export { contentOf, HEAD_BYTES, TAIL_BYTES } from './signatures.js';
 export {
+  hasLeftSysfs,
   holderNamesOf,
   mapperHoldersOf,
   mirrorName,

@@ -5,7 +5,7 @@
 
 import { realpath } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { SECTOR_BYTES } from '@dmlog/base';
+import { SECTOR_BYTES, systemCode } from '@dmlog/base';
 import { isInnerUuid, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { listDirectory, tryAttribute } from './attributes.js';
 import { DeviceError } from './errors.js';
@@ -274,6 +274,13 @@ async function blockDirectory(deviceNumber: string, roots: SystemRoots): Promise
     );
   }
 }
+
+/** No I/O reaches such a device, even if its disk is plugged again. Never rejects. */
+export const hasLeftSysfs = (deviceNumber: string): Promise<boolean> =>
+  blockDirectory(deviceNumber, SYSTEM_ROOTS).then(
+    () => false,
+    (error: Error) => systemCode(error.cause) === 'ENOENT',
+  );
 
 async function readNumber(path: string, deviceNumber: string): Promise<number> {
   const text = await tryAttribute(path);

@@ -1,45 +1,49 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { RegionBitmap } from '@dmlog/bitmap';
+import type { DiskLog } from '@dmlog/log';
 import pino from 'pino';
 import { expect, it, vi } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { newPermit } from '../src/devices/table-permits.js';
 import { stateFileNameOf } from '../src/failover/state-dir.js';
-import { ALL_REGIONS, SavedMarks } from '../src/logs/saved-marks.js';
+import { SavedMarks } from '../src/logs/saved-marks.js';
 import { checkForUnloggedWrites, type TableWithoutState } from '../src/logs/unlogged-writes.js';
 
-function start(stateDir: string): SavedMarks {
+/** As commit a27ef5bf writes it. */
+const FILE = '{"version":1,"uuid":"m","regions":[[2,4],[7,4294967296]]}';
+
+function start(text: string) {
+  const stateDir = scratchDirectory();
+  const directory = join(stateDir, 'marks');
+  mkdirSync(directory);
+  writeFileSync(join(directory, stateFileNameOf('m')), text);
   const marks = new SavedMarks(stateDir, pino({ level: 'silent' }));
   marks.load();
-  return marks;
+  return { marks, files: () => readdirSync(directory) };
 }
 
-it("the next daemon finds a mirror's marks, until they are forgotten", async () => {
-  const stateDir = scratchDirectory();
-  const marks = start(stateDir);
-  await Promise.all([marks.add('m', [[7, 8]]), marks.add('m', [[6, 7]]), marks.add('other', [[0, 1]])]);
-  expect(start(stateDir).of('m')).toEqual([[6, 8]]);
-  await marks.forget('m', [[6, 8]]);
-  expect(readdirSync(join(stateDir, 'marks'))).toEqual([stateFileNameOf('other')]);
+it("an older daemon's marks are found, and end with the mirror", () => {
+  const { marks } = start(FILE);
+  expect(marks.of('m', 10).flat()).toEqual([2, 4, 7, 10]);
+  expect(marks.of('other', 10)).toEqual([]);
 });
 
-it('a mark that is being saved outlives the removal of earlier ones', async () => {
-  const stateDir = scratchDirectory();
-  const marks = start(stateDir);
-  await marks.add('m', [[1, 2]]);
-  await Promise.all([marks.add('m', [[2, 3]]), marks.forget('m', marks.of('m'))]);
-  expect(start(stateDir).of('m')).toEqual([[1, 3]]);
+it('a damaged file stands for all regions of its mirror', () => {
+  const { marks } = start(FILE.slice(0, -3));
+  expect([marks.of('m', 10), marks.of('other', 10)]).toEqual([[[0, 10]], []]);
 });
 
-it('a damaged file stands for all regions of its mirror, also after another mark', async () => {
-  const stateDir = scratchDirectory();
-  mkdirSync(join(stateDir, 'marks'));
-  writeFileSync(join(stateDir, 'marks', stateFileNameOf('m')), '{"version":1,"uuid":"m","regions":[[1');
-  const marks = start(stateDir);
-  await marks.add('m', [[1, 2]]);
-  expect([start(stateDir).of('m'), marks.of('other')]).toEqual([ALL_REGIONS, []]);
-  await marks.forget('m', ALL_REGIONS);
-  expect([start(stateDir).of('m'), marks.of('m')]).toEqual([[], []]);
+it.each([
+  ['has stored all marks', true, [], 0],
+  ['has not stored them yet', false, [], 1],
+  ['calls such a region clean', true, [3], 1],
+])('if the log %s', async (_, areMarksDurable, cleanRegions, filesLeft) => {
+  const { marks, files } = start(FILE);
+  const clean = new RegionBitmap(10);
+  for (const region of [0, ...cleanRegions]) clean.set(region);
+  await marks.review('m', { regionCount: 10, areMarksDurable, bitmaps: { clean } } as unknown as DiskLog);
+  expect(files()).toHaveLength(filesLeft);
 });
 
 it.each([

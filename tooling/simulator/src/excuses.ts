@@ -22,10 +22,9 @@ const FORCED = {
     'Nothing tells bare disks without an identity apart. The operator knows which was used last.',
   'lost-block': 'A block that no complete leg can read is gone. The daemon has reported it.',
   'survivor-death': 'The last leg does not die for good between its test and the record of the drop.',
-  'last-leg-fsync':
-    "The kernel acknowledges an fsync that a lone leg fails before its table's first write. After any failed fsync it can write without a mark, which only that machine can record.",
+  'last-leg-fsync': "The kernel acknowledges an fsync that a lone leg fails before its table's first write.",
   'separate-marks':
-    'Older tables lack `integrated_flush`, so a FLUSH does not repeat its marks. They are not saved, and after a lost state all regions count as written.',
+    'Older tables lack `integrated_flush`, so a FLUSH does not repeat its marks. After a lost state all regions count as written.',
   'no-dm-delay':
     "A kernel that lacks this required module has no direct reads. It reads a region under a write without asking, also from a rebuild's failed target. Only the first series has such kernels.",
   'default-leg-read':

@@ -701,9 +701,8 @@ const STORY_SEEDS = [
   10_409_002_404,
   // The first leg fails a write while a replacement's table waits for the log device.
   10_413_000_778,
-  // A last leg fails its marks, and the runtime state is lost. In the second it then takes a write without a mark.
-  11_211_530_003,
-  11_211_530_192,
+  // A last leg fails an fsync and then its marks. In the first two the runtime state is lost too.
+  12_411_530_001, 12_411_530_093, 12_411_530_080,
   // Without a witness: the state is lost, and a leg is pulled before the log is read again.
   11_211_000_045,
   // The first leg dies while a replacement waits for the log device, and the record no longer tracks the legs.

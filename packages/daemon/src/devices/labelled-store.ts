@@ -3,6 +3,7 @@
 import { errorText, sleep, withTimeout } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
 import {
+  hasLeftSysfs,
   mapperHoldersOf,
   type NamedLeg,
   type SurveyedLeg,
@@ -299,6 +300,12 @@ class LabelledMirror implements LabelledLegs {
         return { ...unknown, deviceNumber };
       });
     return line === null ? null : surveyLine(line, probe);
+  }
+
+  async isFirstPulled(): Promise<boolean> {
+    const line = await this.#findLine().catch(() => undefined);
+    const [first] = legsIn(line ?? '');
+    return first === undefined ? line === null : hasLeftSysfs(first.device);
   }
 
   async write(

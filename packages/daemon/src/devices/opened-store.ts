@@ -131,6 +131,8 @@ export interface LabelledLegs {
   shareEpochs?(store: EpochStore, isInUse?: boolean): void;
   /** The legs of the live table. Null: there is none. */
   survey(): Promise<SurveyedLeg[] | null>;
+  /** No write can reach the table's first leg any more: it has left sysfs, or the table is gone. Never rejects. */
+  isFirstPulled(): Promise<boolean>;
   /** See `LogCopies.findLog`. Rejects if no current copy can be read. */
   findLog(): Promise<FoundLog>;
   /** The sources of {@link findLog}. */

@@ -6,22 +6,22 @@ import { withPermits } from '@dmlog/device-mapper/internal';
 
 const PERMIT_BYTES = 8;
 /** The permits of older daemons have only hexadecimal digits. */
-const SAVES_MARKS = 'm';
+const GUARDS_MARKS = 'm';
 /** A load that fails before its CTR leaves its permit behind. The oldest are forgotten. */
 const UNSPENT_MAX = 1024;
 
 const unspent = new Set<string>();
 
 export function newPermit(): string {
-  const permit = SAVES_MARKS + randomBytes(PERMIT_BYTES).toString('hex');
+  const permit = GUARDS_MARKS + randomBytes(PERMIT_BYTES).toString('hex');
   unspent.add(permit);
   const [oldest = ''] = unspent;
   if (unspent.size > UNSPENT_MAX) unspent.delete(oldest);
   return permit;
 }
 
-/** Whether a daemon that saves failed marks has begun the table with this permit. */
-export const savesMarks = (permit: string | undefined): boolean => permit?.startsWith(SAVES_MARKS) === true;
+/** Whether the table with this permit has made no write that only the runtime state knows. */
+export const guardsMarks = (permit: string | undefined): boolean => permit?.startsWith(GUARDS_MARKS) === true;
 
 /** False if it is unknown, or was spent before. */
 export const spendPermit = (permit: string): boolean => unspent.delete(permit);

@@ -22,8 +22,8 @@ interface StartingTable {
   readonly hasStateFile: boolean;
   /** Null for a bare mirror. */
   readonly labelled: LabelledStart | null;
-  /** See `FailedMarks.regions`. */
-  readonly failedMarks: () => RegionRuns;
+  /** See `SavedMarks.of`. */
+  readonly savedMarks: () => RegionRuns;
   /** Null: the kernel copies. */
   readonly resync: LocalResync | null;
   /** {@link labelled} of the table that this one replaces. */
@@ -83,7 +83,7 @@ export class ImageStart {
         labelled !== null
           ? 'no copy of the log can be read'
           : 'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
-      wait: waitsForDevice ? waitForLogDevice(device) : labelled?.waitForProof,
+      wait: waitsForDevice ? waitForLogDevice(device) : labelled?.waitForLog,
       onMirror: (device) => {
         disk.setDaemonValues(firstEvents(device));
         mirror.recordOwner(device);
@@ -113,8 +113,8 @@ export class ImageStart {
   }
 
   #begin(errno: number, subject: ImageSubject | null): void {
-    const { disk, labelled, failedMarks, step, onBegun, logger } = this.#table;
-    const known = subject && { ...subject, unlogged: failedMarks() };
+    const { disk, labelled, savedMarks, step, onBegun, logger } = this.#table;
+    const known = subject && { ...subject, unlogged: savedMarks() };
     const refused = step((effects) => (labelled ?? disk).imageRead(errno, effects, known));
     this.#isRecordDue = disk.awaitsRecord && disk.hasLostState;
     if (refused !== null) logger.error(this.#about, refused);

@@ -6,12 +6,13 @@ import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { LAST_RESORT, UNPROVEN } from '../devices/labelled-store.js';
-import { savesMarks } from '../devices/table-permits.js';
+import { guardsMarks } from '../devices/table-permits.js';
 import { leavingLegs } from '../local-failover/held-table.js';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { FormerTable } from '../local-failover/table-facts.js';
 import type { Served } from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
+import { LAST_LEG_WAIT } from './failed-flushes.js';
 import type { DeviceWait } from './log-device-retry.js';
 
 /** RESUME waits for this flush, and the kernel repeats a request after 15 s. */
@@ -36,6 +37,8 @@ export class LabelledStart {
   readonly #logger: Logger;
   /** The record is not written yet, and the table can be held. */
   #mayHold = false;
+  /** This table was resumed before. */
+  #wasInUse = false;
 
   /** Null for a bare mirror. */
   static of(table: Table, mirror: ServedLegs, logger: Logger): LabelledStart | null {
@@ -52,17 +55,30 @@ export class LabelledStart {
     this.#logger = logger;
   }
 
+  /** Call it for each RESUME, before the log sees it. */
+  resumes(): void {
+    this.#wasInUse ||= this.#disk.state === 'suspended';
+  }
+
   /**
-   * Without its log, a lone leg's table that is in use would fail writes. So while only the proof is missing, the
-   * kernel's requests wait for the read.
+   * A lone leg's table that has been in use waits for its log. If it were held, it would fail writes that lack only a
+   * proof. And a FLUSH that must not fail (rule: no failed mark after a failed fsync) could never succeed.
    */
-  get waitForProof(): DeviceWait | undefined {
-    if (!this.#disk.hasLostState) return undefined;
+  get waitForLog(): DeviceWait | undefined {
+    if (!this.#disk.hasLostState && !this.#wasInUse) return undefined;
     return {
-      isRetried: (error) => this.#isLone && this.#mirror.labelled?.lacksProof?.(error) === true,
-      began: `THE LAST LEG MAY BE OUTDATED: ${UNPROVEN}. I/O waits until that leg or the witness works. ${LAST_RESORT}`,
+      reasonFor: (error) => this.#whyWait(error),
       ended: 'the last leg has all data, and I/O goes on',
     };
+  }
+
+  async #whyWait(error: Error): Promise<string | null> {
+    const { labelled, facts } = this.#mirror;
+    if (labelled === undefined || !this.#isLone) return null;
+    if (labelled.lacksProof?.(error) === true)
+      return `THE LAST LEG MAY BE OUTDATED: ${UNPROVEN}. I/O waits until that leg or the witness works. ${LAST_RESORT}`;
+    if (facts.isHeld || this.#hasLostMarks || (await labelled.isFirstPulled())) return null;
+    return `THE LAST LEG HAS FAILED, and ${UNREAD}: ${LAST_LEG_WAIT}`;
   }
 
   /** Call it before a new table is judged. `wasBegun`: the previous daemon has planned it with several sources. */
@@ -148,7 +164,7 @@ export class LabelledStart {
   get #hasLostMarks(): boolean {
     const { hasLostState, parameters } = this.#disk;
     return (
-      hasLostState && !(savesMarks(parameters.permit) && this.#mirror.labelled?.hasDurableMarks === true)
+      hasLostState && !(guardsMarks(parameters.permit) && this.#mirror.labelled?.hasDurableMarks === true)
     );
   }
 

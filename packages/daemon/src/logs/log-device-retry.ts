@@ -5,15 +5,15 @@ type Done = (error: Error | null) => void;
 
 /** Which failures are retried, and what the operator is told. */
 export interface DeviceWait {
-  readonly isRetried: (error: Error) => boolean;
-  readonly began: string;
+  /** The message about a failure that is retried, or else null. */
+  readonly reasonFor: (error: Error) => string | null | Promise<string | null>;
   readonly ended: string;
 }
 
 /** For a bare mirror that cannot do without its log device, `major:minor`. */
 export const waitForLogDevice = (device: string | null): DeviceWait => ({
-  isRetried: () => true,
-  began: `LOG DEVICE ${device} HAS FAILED, and its mirror needs it: I/O waits until the device works again`,
+  reasonFor: () =>
+    `LOG DEVICE ${device} HAS FAILED, and its mirror needs it: I/O waits until the device works again`,
   ended: 'the log device works again',
 });
 
@@ -31,12 +31,16 @@ interface LogDeviceRetryInit {
  * failed FLUSH would not do: the kernel still writes a lone leg, or a region that is out of sync.
  */
 export class LogDeviceRetry {
-  /** The last attempt has failed, and the kernel waits. */
-  isFailing = false;
   readonly #init: LogDeviceRetryInit;
+  #reason: string | null = null;
 
   constructor(init: LogDeviceRetryInit) {
     this.#init = init;
+  }
+
+  /** The last attempt has failed, and the kernel waits. */
+  get isFailing(): boolean {
+    return this.#reason !== null;
   }
 
   /** `done` gets an error only if it is not retried, or if the log was closed. */
@@ -44,17 +48,18 @@ export class LogDeviceRetry {
     let error: Error | null = new Error('the log is closed');
     const ends = async (): Promise<boolean> => {
       error = await new Promise(attempt);
-      this.#record(wait, error);
+      await this.#record(wait, error);
       return !this.isFailing;
     };
     void retry(ends, this.#init.isOpen).then(() => done(error));
   }
 
-  #record({ isRetried, began, ended }: DeviceWait, error: Error | null): void {
+  async #record({ reasonFor, ended }: DeviceWait, error: Error | null): Promise<void> {
     const { uuid, device, logger } = this.#init;
-    const wasFailing = this.isFailing;
-    this.isFailing = error !== null && isRetried(error);
-    if (this.isFailing && !wasFailing) logger.error({ uuid, device, err: error }, began);
-    else if (error === null && wasFailing) logger.warn({ uuid, device }, ended);
+    const before = this.#reason;
+    this.#reason = error && (await reasonFor(error));
+    if (this.#reason !== null && this.#reason !== before)
+      logger.error({ uuid, device, err: error }, this.#reason);
+    else if (error === null && before !== null) logger.warn({ uuid, device }, ended);
   }
 }

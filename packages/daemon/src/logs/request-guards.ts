@@ -9,11 +9,9 @@ import type { LateAnswers, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { LastCopy } from '../resync/last-copy.js';
 import { WriteDrain } from '../resync/write-drain.js';
-import { FailedMarks } from './failed-marks.js';
+import { FailedFlushes } from './failed-flushes.js';
 import { HeldTableQueries } from './held-table-queries.js';
 import { ReconnectedTable } from './reconnected-table.js';
-import type { SavedMarks } from './saved-marks.js';
-import { hasTakenAllWrites } from './unlogged-writes.js';
 import { WriteRetry } from './write-retry.js';
 
 interface GuardedLog extends LateAnswers {
@@ -25,7 +23,6 @@ interface GuardedLog extends LateAnswers {
   readonly memory: MemoryLegs | null;
   readonly copies: CopierParts | undefined;
   readonly probe: SurvivorProbe | undefined;
-  readonly savedMarks: SavedMarks | undefined;
   readonly otherTables: () => readonly Served[];
   /** Runs a step of the log, and performs its effects. */
   readonly step: <Result>(change: (effects: Effects) => Result) => Result;
@@ -43,12 +40,12 @@ export class RequestGuards {
   readonly held: HeldTableQueries | null = null;
   readonly reconnect: ReconnectedTable | null = null;
   readonly retry: WriteRetry | null = null;
-  readonly failedMarks: FailedMarks | null = null;
+  readonly failedFlushes: FailedFlushes | null = null;
   readonly drain: WriteDrain | null;
   readonly lastCopy: LastCopy | null;
 
   constructor(table: GuardedLog) {
-    const { log: disk, mirror, copies, savedMarks } = table;
+    const { log: disk, mirror, copies } = table;
     const { labelled, facts, failover } = mirror;
     this.drain = drainOf(table);
     this.lastCopy = lastCopyOf(table);
@@ -57,14 +54,7 @@ export class RequestGuards {
       const { deviceStatus } = disk.summary();
       const isLone = (): boolean => labelled.afterFailedFlush === 'fails';
       this.retry = new WriteRetry({ disk, isLone, hasFailed: deviceStatus === 'D', ...table });
-      if (savedMarks !== undefined)
-        this.failedMarks = new FailedMarks({
-          disk,
-          labelled,
-          hasTakenAllWrites: () => hasTakenAllWrites(table),
-          ...table,
-          savedMarks,
-        });
+      this.failedFlushes = new FailedFlushes({ disk, labelled, ...table });
     }
     if (!mirror.isManaged || copies === undefined) return;
     this.held = new HeldTableQueries({
@@ -80,7 +70,7 @@ export class RequestGuards {
 
   /** See `Served`. */
   get awaitsRepair(): boolean {
-    return this.held?.isWaiting === true || this.retry?.isWaiting === true;
+    return [this.held, this.retry, this.failedFlushes].some((guard) => guard?.isWaiting === true);
   }
 
   /** True: the request is answered by `effects`, and the log must not see it. */
@@ -95,7 +85,7 @@ export class RequestGuards {
   served(view: FrameView, port: number, effects: Effects): void {
     if (view.type === RequestType.GET_RESYNC_WORK) this.drain?.offers(view.seq, port, effects);
     this.retry?.served(view, port, effects);
-    this.failedMarks?.served(view, port, effects);
+    this.failedFlushes?.served(view, port, effects);
   }
 }
 

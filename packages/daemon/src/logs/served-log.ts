@@ -66,7 +66,6 @@ interface ServedLogInit {
   commandEnded?: () => Promise<void>;
   /** Records stale legs while no log device does. */
   memoryLegs?: MemoryLegs | null;
-  /** Keeps the marks that a lone labelled leg fails to store. */
   savedMarks?: SavedMarks;
   /** The logs of all tables with this uuid. */
   tables?: () => readonly Served[];
@@ -104,6 +103,7 @@ export class ServedLog implements Served, IoTable {
   readonly #onTableNeeded: (served: ServedLog) => void;
   readonly #mirrorLegs: ServedLegs;
   readonly #memory: MemoryLegs | null;
+  readonly #savedMarks: SavedMarks | undefined;
   readonly #standby: LogStandby | null;
   readonly #events: DelayedEventCheck | null;
   readonly #resync: LocalResync | null;
@@ -122,6 +122,7 @@ export class ServedLog implements Served, IoTable {
     this.#lookup = new NameLookup(init.name.uuid, init.findName ?? (async () => null), init.logger);
     this.#onTableNeeded = init.onTableNeeded ?? (() => {});
     this.#memory = init.memoryLegs ?? null;
+    this.#savedMarks = this.store?.labelled && init.savedMarks;
     this.#otherTables = () => init.tables?.().filter((served) => served !== this) ?? [];
     this.#standby = this.#openStandby(init);
     // Spreads come last: V8 builds an object that begins with one much more slowly, and CTR waits for this.
@@ -175,7 +176,6 @@ export class ServedLog implements Served, IoTable {
       memory: this.#memory,
       copies: init.copies,
       probe: init.survivorProbe,
-      savedMarks: init.savedMarks,
       otherTables: this.#otherTables,
       write: () => {
         this.#writeRecordAgain();
@@ -250,7 +250,6 @@ export class ServedLog implements Served, IoTable {
       this.#io.isWriting ||
       this.#io.isReading ||
       this.#memory?.isWriting === true ||
-      this.#guards.failedMarks?.isWriting === true ||
       this.copier?.isBusy === true ||
       this.#resync?.catchUp?.isBusy === true ||
       this.#guards.held?.isCopying === true
@@ -293,6 +292,7 @@ export class ServedLog implements Served, IoTable {
     return (
       this.log.state === 'live' &&
       this.#guards.retry?.isWaiting !== true &&
+      this.#guards.failedFlushes?.isWaiting !== true &&
       (this.log.summary().needsTable === 'reconnected' ||
         this.#resync?.needsTable === true ||
         this.#guards.retry?.needsTable === true ||
@@ -525,7 +525,7 @@ export class ServedLog implements Served, IoTable {
       mirror: this.#mirrorLegs,
       hasStateFile: this.#memory !== null,
       labelled: this.#start,
-      failedMarks: () => this.#guards.failedMarks?.regions ?? [],
+      savedMarks: () => this.#savedMarks?.of(this.uuid, disk.regionCount) ?? [],
       resync: this.#resync,
       previous: () => {
         const previous = this.#previous();
@@ -535,7 +535,7 @@ export class ServedLog implements Served, IoTable {
       step: (change) => this.#step(change),
       again,
       onBegun: () => {
-        this.#guards.failedMarks?.review();
+        void this.#savedMarks?.review(this.uuid, disk);
         this.#inspectTable();
       },
       logger,
@@ -561,7 +561,7 @@ export class ServedLog implements Served, IoTable {
       this.counters.lateReplies++;
       const seq = late.seq[i] as number;
       const errno = late.errno[i] as number;
-      if (this.#guards.failedMarks?.defers(seq, errno) !== true)
+      if (this.#guards.failedFlushes?.defers(seq, errno) !== true)
         this.#reply(seq, late.port[i] as number, errno);
     }
     late.count = 0;
@@ -572,6 +572,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   #resumes(): void {
+    this.#start?.resumes();
     this.#mirrorLegs.survivors?.resumes();
     this.#lookup.lookUp();
     setImmediate(() => this.#inspectTable());
@@ -647,7 +648,7 @@ export class ServedLog implements Served, IoTable {
         this.#mirrorLegs.written();
         if (this.#guards.retry?.written(errno) === true && this.wantsReload) this.#onTableNeeded(this);
         this.#imageStart?.written();
-        this.#guards.failedMarks?.review();
+        void this.#savedMarks?.review(this.uuid, disk);
       },
     );
   }

@@ -1,6 +1,6 @@
 import type { DiskLog } from '@dmlog/log';
 import type { LabelledLegs } from '../devices/opened-store.js';
-import { savesMarks } from '../devices/table-permits.js';
+import { guardsMarks } from '../devices/table-permits.js';
 import { findLegHealth } from '../failover/tables.js';
 import { EndCheck, STATUS_MS_MAX } from '../leg-health/end-check.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
@@ -24,7 +24,7 @@ export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boole
     disk.state === 'live' &&
     !disk.marksUnknown &&
     labelled?.afterFailedFlush === 'fails' &&
-    !savesMarks(disk.parameters.permit);
+    !guardsMarks(disk.parameters.permit);
   const check: EndCheck<boolean> = new EndCheck({
     isDue,
     check: () => hasTakenAllWrites(table),
@@ -40,10 +40,7 @@ export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boole
 }
 
 /** Whether the letter of the first leg shows no failed write or fsync. Never rejects. */
-export async function hasTakenAllWrites({
-  uuid,
-  probe,
-}: Pick<TableWithoutState, 'uuid' | 'probe'>): Promise<boolean> {
+async function hasTakenAllWrites({ uuid, probe }: TableWithoutState): Promise<boolean> {
   const [leg] = probe ? await findLegHealth(probe.ask, uuid).catch(() => []) : [];
   return leg?.health === 'A' || leg?.health === 'R';
 }

@@ -26,6 +26,10 @@ export function loneLegOf({ hosts }: LoneLegSite): Disk | null {
   return more.length === 0 ? (only?.disk ?? null) : null;
 }
 
+/** The kernel would take an unmarked write after a failed FLUSH, and the leg still fails. */
+export const hasFailedLoneFsync = (site: LoneLegSite): boolean =>
+  site.hosts[0]?.kernel.live?.hash.flushFailure === true && loneLegOf(site)?.worksForAll === false;
+
 /** `others`: the faults of this world. */
 export function drawLoneLegFault<Fault>(
   site: LoneLegSite,

@@ -1,12 +1,11 @@
 import { GROWTH_FAULTS_MAX } from '../dead-legs/faults.js';
 import { drawFounderFault } from '../dead-legs/founder-faults.js';
-import { drawLoneLegFault, loneLegOf } from '../dead-legs/lone-leg-faults.js';
+import { drawLoneLegFault, hasFailedLoneFsync, loneLegOf } from '../dead-legs/lone-leg-faults.js';
 import { drawTargetFault, rebuildTargetOf } from '../dead-legs/target-faults.js';
-import { excuse } from '../excuses.js';
+import { excuse, playsSeries } from '../excuses.js';
 import { drawAbsentNodeFault, isResuming } from './absent-node-faults.js';
 import { drawBriefFailure } from './brief-failures.js';
 import type { LabelledDisk } from './disk.js';
-import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
 import { drawLateFailure } from './late-failures.js';
 import { delaySources, drawLostClaimFault, writerOf } from './lost-claims.js';
@@ -18,7 +17,6 @@ import { isJoining, UnknownKernelFaults } from './unknown-kernels.js';
 /** The world as its faults see it. */
 export interface FaultSite extends OperatorSite {
   readonly operator: LabelOperator;
-  readonly exposure: Exposure;
   /** Puts the next boot in the place of a machine that has crashed. `isMoved`: it is one of another machine. */
   boot(host: LabelHost, isMoved?: boolean): void;
 }
@@ -28,8 +26,8 @@ const REPAIR_CHANCE = 0.002;
 const BUSY_FACTOR = 2;
 /** The share of faults that do not wait for a hot extent. */
 const COLD_CHANCE = 0.05;
-/** Chance per step of a fault while marks are saved. That seldom lasts long. */
-const EXPOSED_CHANCE = 0.02;
+/** Chance per step of a fault while a lone leg that has failed an fsync is away. That seldom lasts long. */
+const AFTER_FSYNC_CHANCE = 0.01;
 
 /**
  * What may go wrong, at any moment between two steps. What the disks hold and what has happened to them decides
@@ -45,13 +43,13 @@ export class LabelFaults {
 
   /** The fault of this step, if it has one. */
   draw(): LabelFault | null {
-    const { random, parameters, hosts, harm, ledger, exposure } = this.#site;
-    if (parameters.failsSourcesLate) return exposure.isUncovered ? null : drawLateFailure(this.#site);
-    if (parameters.losesClaims) return exposure.isUncovered ? null : drawLostClaimFault(this.#site);
+    const { random, parameters, hosts, harm, ledger } = this.#site;
+    if (parameters.failsSourcesLate) return drawLateFailure(this.#site);
+    if (parameters.losesClaims) return drawLostClaimFault(this.#site);
     if (random.chance(REPAIR_CHANCE)) return 'repair';
-    if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
-    if (exposure.hasSavedMarks && random.chance(EXPOSED_CHANCE))
-      return exposure.needsMachine ? 'powerCut' : 'loseState';
+    if (ledger.isStateLost && parameters.losesStateAlone) return null;
+    if (playsSeries(124) && hasFailedLoneFsync(this.#site) && random.chance(AFTER_FSYNC_CHANCE))
+      return random.pick(parameters.labelFaults);
     const atCopy = parameters.failsBriefly && drawBriefFailure(this.#site);
     if (atCopy) return atCopy;
     const atTarget = parameters.failsTargets && drawTargetFault(this.#site, parameters.labelFaults);
@@ -182,10 +180,7 @@ export class LabelFaults {
       }
       case 'powerCut':
       case 'move':
-        return this.powerCut(
-          name === 'move' && !(this.#site.exposure.needsMachine && excuse('last-leg-fsync')),
-          true,
-        );
+        return this.powerCut(name === 'move', true);
       case 'crashOthers':
         for (const one of hosts) if (!one.isCutOff) this.#crash(one, 'crashes');
         return;

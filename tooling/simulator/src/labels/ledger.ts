@@ -22,8 +22,6 @@ interface Subject {
 export class LabelLedger extends Ledger {
   /** There was a reason to take every region for written. */
   isAllWritten = false;
-  /** The runs of regions that a file on the mirror's machine names as dirty. See `Exposure`. */
-  savedMarks: readonly (readonly [number, number])[] = [];
   /** Regions have become written without being made equal. Blocks that no write has reached may differ. */
   hasLeftovers = false;
   /** A daemon has lost its state. Until the next table the kernel writes dirty regions to one leg. */
@@ -138,8 +136,8 @@ export class LabelLedger extends Ledger {
   /** The world checks after each step. */
   override checkRecord(): void {}
 
-  /** I6, I1 and I7, for every disk that a start could rely on. `onMachine`: that start has the saved marks. */
-  checkDisks(onMachine: boolean): void {
+  /** I6, I1 and I7, for every disk that a start could rely on. */
+  checkDisks(): void {
     const { members, acknowledged } = this;
     const lacksData = (disk: Disk): boolean =>
       disk !== this.lostCache && !this.hasAllData({ visible: acknowledged, durable: disk.durable });
@@ -158,17 +156,12 @@ export class LabelLedger extends Ledger {
         if (disk.isWritten(region) && !this.#mayBeWritten.has(region))
           throw new SimulationFailure('I7', `${disk.name} takes an unused region for written`, { region });
       for (const region of this.#wasLeftBehind(disk) ? [] : this.#touched) {
-        if (onMachine && this.#isSaved(region)) continue;
         if (!disk.isWritten(region) && hasData(acknowledged, region))
           throw new SimulationFailure('I1', `${disk.name} does not know a region as written`, { region });
         if (disk.isClean(region) && this.#differ(complete, region, true))
           throw new SimulationFailure('I1', `complete legs differ, and ${disk.name} says clean`, { region });
       }
     }
-  }
-
-  #isSaved(region: number): boolean {
-    return this.savedMarks.some(([from, to]) => from <= region && region < to);
   }
 
   /** A leg that is dead now has gone on without this disk. Only a forced start uses it, and copies all regions. */
@@ -196,7 +189,7 @@ export class LabelLedger extends Ledger {
   override checkWrite(node: number, region: number, to: Disk): void {
     const disk = this.#subject.disks.find((one) => one === to);
     if (disk === undefined || disk.isWritten(region) || !callsComplete(disk, disk)) return;
-    if (this.isAllWritten || this.#isSaved(region)) return;
+    if (this.isAllWritten) return;
     throw new SimulationFailure('I1', `${disk.name} takes a first write that its log lacks`, {
       node,
       region,

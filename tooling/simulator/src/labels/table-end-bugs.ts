@@ -208,7 +208,7 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   {
-    ...change('daemon/src/logs/image-start.ts', 'labelled?.waitForProof', 'undefined'),
+    ...change('daemon/src/logs/image-start.ts', 'labelled?.waitForLog', 'undefined'),
     name: 'lost state: a lone leg without proof is taken for an unreadable one',
     seed: 6_707_540_075,
     on: 'labels',

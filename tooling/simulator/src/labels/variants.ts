@@ -190,9 +190,7 @@ export const FOUNDS_AT_ONCE = change(
 
 /** Tables are as an older daemon has left them: only the runtime state has their failed marks. */
 export const OLDER_TABLES = [
-  change('daemon/src/devices/table-permits.ts', 'SAVES_MARKS + randomBytes', 'randomBytes'),
-  change('daemon/src/logs/image-start.ts', 'unlogged: failedMarks()', 'unlogged: []'),
-  change('tooling/simulator/src/labels/world.ts', "return 'marks stay saved'", 'void 0'),
+  change('daemon/src/devices/table-permits.ts', 'GUARDS_MARKS + randomBytes', 'randomBytes'),
 ];
 
 export const LOST_STATE_HARMS_UNPROVEN_LEGS = change(

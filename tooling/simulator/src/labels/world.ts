@@ -18,7 +18,6 @@ import { WitnessFile } from '../system/witness-file.js';
 import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
 import type { RunOptions, RunResult } from '../world.js';
 import { LabelledDisk } from './disk.js';
-import { Exposure } from './exposure.js';
 import { type FaultSite, LabelFaults } from './faults.js';
 import { LabelHost } from './host.js';
 import { LabelLedger } from './ledger.js';
@@ -27,6 +26,7 @@ import { LabelOperator } from './operator.js';
 import { describeLabelWorld, fullStepsOf, type LabelParameters, labelParametersOf } from './parameters.js';
 import type { Machine } from './site.js';
 import { checkUnaskedReads } from './unasked-reads.js';
+import { checkUnmarkedWrites } from './unmarked-writes.js';
 
 /** Steps for each node within which a goal must be reached after the faults (I3). */
 const GOAL_STEPS_MAX = 12_000;
@@ -61,7 +61,6 @@ export class LabelWorld implements FaultSite {
   readonly logDisk = new LogDisk(0);
   readonly ledger: LabelLedger;
   readonly harm: Harm;
-  readonly exposure: Exposure = new Exposure(this);
   readonly disks: LabelledDisk[] = [];
   readonly otherDisks: readonly LabelledDisk[];
   readonly hosts: LabelHost[] = [];
@@ -208,7 +207,7 @@ export class LabelWorld implements FaultSite {
   async #drawFaults(): Promise<void> {
     const fault = this.#faults.draw();
     if (fault !== null) await this.#faults.happen(fault);
-    if (!this.exposure.isUncovered) this.#links?.draw();
+    this.#links?.draw();
     if (this.parameters.badSectorRate > 0) this.#badSectors.draw();
     if (this.parameters.cacheLossRate > 0) this.#lostCaches.draw();
   }
@@ -240,11 +239,7 @@ export class LabelWorld implements FaultSite {
     const used = Math.ceil(
       (parameters.hotRegions.length * (this.stepNumber + 1)) / fullStepsOf(parameters.clustered),
     );
-    // Programs repeat a write that has failed.
-    const region =
-      this.exposure.hasSavedMarks && host.kernel.live?.logFailure === true
-        ? random.pick(ledger.savedMarks)[0]
-        : random.pick(parameters.hotRegions.slice(0, used));
+    const region = random.pick(parameters.hotRegions.slice(0, used));
     if (random.chance(parameters.shares.reads)) host.submit(random.below(parameters.regionCount), false);
     else if (parameters.haveCaches && random.chance(parameters.shares.fsyncs)) host.submit(FLUSH, true);
     else if (!ledger.busy.has(region)) host.submit(region, true);
@@ -285,7 +280,8 @@ export class LabelWorld implements FaultSite {
     // The others do not see such a node leave. It may have gone on in a ring that they have missed.
     this.harm.hasLostPeers ||= this.#isRingForming && hosts.some(({ isLeaving }) => isLeaving);
     this.#lostCaches.check();
-    this.exposure.check();
+    ledger.checkDisks();
+    checkUnmarkedWrites(this);
     const isWriter = ({ diskIo, command, isCutOff }: LabelHost) =>
       !isCutOff && diskIo.isDaemonWriting(command);
     if (hosts.length > 1 && hosts.filter(isWriter).length > 1)
@@ -499,7 +495,6 @@ export class LabelWorld implements FaultSite {
     const { hosts, legs, parameters } = this;
     const hot = hosts.find(({ mapper }) => mapper.routes?.isHot);
     if (hot !== undefined) return `an extent of node ${hot.nodeId} stays hot`;
-    if (this.exposure.hasSavedMarks) return 'marks stay saved';
     const dirty = parameters.hotRegions.find((region) => legs.some((leg) => !leg.isClean(region)));
     const isSound = (): boolean =>
       hosts.every(({ daemon }) =>
