@@ -725,6 +725,8 @@ const STORY_SEEDS = [
   12_211_001_196,
   // After `down` and `up` a direct read fails, and the new read device has the event count of the old one.
   12_211_000_898,
+  // The first and the last of three legs die, and a table that has lost its state is held.
+  12_511_510_029,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

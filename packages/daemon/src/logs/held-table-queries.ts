@@ -117,7 +117,7 @@ export class HeldTableQueries {
     // legs without a mark. So "no" is the last resort.
     if (this.#seen.slice(1).every(({ health }) => health !== 'A')) return true;
     const current = await this.#copyFromAnySource(region, this.#copies);
-    return current && this.#readsCurrentLeg(current.slice(1));
+    return current && (this.#readsCurrentLeg(current.slice(1)) || this.#readsDeadLeg(region, others));
   }
 
   /**
@@ -166,8 +166,8 @@ export class HeldTableQueries {
 
   /**
    * Whether the kernel would fail on a dead leg, and then ask again for a later one. A labelled leg is read that early
-   * only if it was complete when the table was loaded, and the table has taken no write since. A bare leg may be
-   * stale, so it must be gone for good.
+   * only if it was complete when the table was loaded, and without a letter it has missed no write since. A bare leg
+   * may be stale, so it must be gone for good.
    */
   async #readsDeadLeg(region: number, others: readonly boolean[]): Promise<boolean> {
     const { labelled, legs, uuid } = this.#table;

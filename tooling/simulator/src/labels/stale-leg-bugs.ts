@@ -354,4 +354,10 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 12_211_000_898,
     on: 'all faults and labels',
   },
+  {
+    ...change('daemon/src/logs/held-table-queries.ts', ' || this.#readsDeadLeg(region, others))', ')'),
+    name: 'a held table without its state fails reads beside a dead last leg',
+    seed: 12_511_510_029,
+    on: 'all faults and labels',
+  },
 ];
