@@ -727,6 +727,8 @@ const STORY_SEEDS = [
   12_211_000_898,
   // The first and the last of three legs die, and a table that has lost its state is held.
   12_511_510_029,
+  // A held table cannot compare a region of a stale leg, and writes it. That leg works again by then.
+  11_101_000_739, 11_601_000_446,
 ];
 const UNEXCUSED_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.

@@ -56,7 +56,7 @@ export class Host implements System, MirrorIo {
   #withoutState: readonly Mirror[] = [];
   readonly #site: Site;
   readonly #readSites: ReadSites | null;
-  /** With direct reads: what the daemon has failed to read, and so may rewrite. As `<device> <region>`. */
+  /** What the daemon has failed to read, and so may rewrite. As `<device> <region>`. */
   readonly #unreadable = new Set<string>();
 
   /** `files`: what earlier boots have left. */
@@ -215,7 +215,7 @@ export class Host implements System, MirrorIo {
   }
 
   onUnreadable({ number }: BlockDevice, region: number): void {
-    if (this.mapper.reads !== null) this.#unreadable.add(`${number} ${region}`);
+    this.#unreadable.add(`${number} ${region}`);
   }
 
   beginCopy(device: BlockDevice): (region: number) => void {
