@@ -24,7 +24,7 @@ export interface ImageDoubt {
    * Null: no leg may be first.
    */
   readonly rightFirst?: number | null;
-  /** The mirror is in use, and only its unreadable log knows the legs. The daemon reads again, and tells the log nothing. */
+  /** The mirror is in use, and only a log that cannot be read knows the legs. RESUME waits, and the daemon reads again. */
   readonly awaitsLog?: true;
   /** With `rightFirst`: all legs of the table but the first have all data. */
   readonly areOthersComplete?: boolean;

@@ -727,6 +727,8 @@ const STORY_SEEDS = [
   12_211_000_898,
   // The first and the last of three legs die, and a table that has lost its state is held.
   12_511_510_029,
+  // A node is cut off in a reload, and founds the log while its first leg and the other daemon are away.
+  12_612_000_124,
   // A held table cannot compare a region of a stale leg, and writes it. That leg works again by then.
   11_101_000_739, 11_601_000_446,
 ];

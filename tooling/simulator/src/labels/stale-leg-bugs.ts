@@ -360,4 +360,10 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 12_511_510_029,
     on: 'all faults and labels',
   },
+  {
+    ...change('daemon/src/cluster/replicas/judge-founder.ts', 'awaitsLog && !isRemoved', 'false'),
+    name: 'a reload that founds the log without proof is refused, and reads its first leg',
+    seed: 12_612_000_124,
+    on: 'all faults and shared labels',
+  },
 ];

@@ -25,8 +25,8 @@ const RESTART_MS = 3000;
  */
 const RECONNECT_MS = 10_000;
 
-const WAYS_OUT =
-  'bring that leg back. Or take the mirror down everywhere, reboot the nodes whose I/O waits, and run dmlogctl up --force';
+const UNPROVEN_START = `${UNPROVEN}: run dmlogctl up again`;
+const UNPROVEN_IN_USE = `${UNPROVEN}: bring that leg back. Or take the mirror down everywhere, reboot the nodes whose I/O waits, and run dmlogctl up --force`;
 
 /** For a table that is in use or halted. It cannot be refused, and its founder must not overwrite the record. */
 const UNREAD: ImageSubject = { legs: [], doubt: null, keepsRecord: true };
@@ -132,7 +132,19 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
       const { ask, actAlone: act } = coordinator.devices;
       const { reason: why, rightFirst } = doubt;
       founder.stoppedStart = subject;
-      await stopStart({ ask, act }, logger, { uuid, why, rightFirst, isLabelled });
+      const awaitsLog = why === UNPROVEN_START;
+      const isRemoved = await stopStart({ ask, act }, logger, {
+        uuid,
+        why,
+        rightFirst,
+        isLabelled,
+        awaitsLog,
+      });
+      // A refused reload would read its first leg, which may be stale or dead.
+      if (awaitsLog && !isRemoved) {
+        founder.stoppedStart = null;
+        return { legs: [], doubt: { reason: UNPROVEN_IN_USE, copies: false, awaitsLog } };
+      }
     }
     const isAlone = replica.member?.ringNodes.length === 1;
     if (subject !== null && doubt?.copies !== false && !isAlone && changesLegs(image, subject))
@@ -170,8 +182,7 @@ async function judgeReconnect(
   const hasFailover = async () => coordinator !== null && !isLvmUuid((await founder.mapperDevice())?.uuid);
   if (parameters.labelled === true || (await hasFailover())) await waitForOthers(replica);
   if (image === null) return (await hasFailover()) ? UNREAD : null;
-  if (!(await isProven(coordinator)))
-    return { legs: [], doubt: { reason: `${UNPROVEN}: ${WAYS_OUT}`, copies: false } };
+  if (!(await isProven(coordinator))) return { legs: [], doubt: { reason: UNPROVEN_IN_USE, copies: false } };
   // This node was halted for a growth. The refusal makes it read the recorded length (`Growth`).
   if (hasGrown(image, parameters))
     return {
@@ -245,8 +256,7 @@ async function refuseUnproven(
   coordinator: LegCoordinator | null,
 ): Promise<ImageSubject | null> {
   if (subject === null || (await isProven(coordinator))) return subject;
-  const reason = `${UNPROVEN}: run dmlogctl up again`;
-  return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+  return { ...subject, doubt: { reason: UNPROVEN_START, copies: false, rightFirst: null } };
 }
 
 /** Such a table could never write the log. */
@@ -266,7 +276,7 @@ function refuseShorter(
 
 /** Like {@link isProven}, and tells the operator of a failure. */
 async function checkProof(founder: Founder, logger: Logger): Promise<boolean> {
-  const doubt = (await isProven(founder.coordinator)) ? null : `${UNPROVEN}: ${WAYS_OUT}`;
+  const doubt = (await isProven(founder.coordinator)) ? null : UNPROVEN_IN_USE;
   if (doubt !== null) reportWait(founder, doubt, logger);
   return doubt === null;
 }
