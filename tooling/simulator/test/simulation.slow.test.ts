@@ -729,6 +729,8 @@ const STORY_SEEDS = [
   12_511_510_029,
   // A node is cut off in a reload, and founds the log while its first leg and the other daemon are away.
   12_612_000_124,
+  // A leg reports its lost cache to one node, while an fsync of the other succeeds.
+  12_712_000_708,
   // A held table cannot compare a region of a stale leg, and writes it. That leg works again by then.
   11_101_000_739, 11_601_000_446,
 ];

@@ -42,7 +42,7 @@ export class LostCaches {
     const isHarmless =
       hosts.some(({ daemon }) => !this.#daemons.includes(daemon)) &&
       ledger.hasAllData(disk) &&
-      !hosts.some(({ bios }) => this.#writes.some((write) => bios.has(write)));
+      !hosts.some(({ bios }) => [...bios].some((bio) => this.#mayShowLoss(bio, disk)));
     if (
       !isHarmless &&
       !this.#isRecopied(disk) &&
@@ -51,6 +51,12 @@ export class LostCaches {
       return;
     story?.(`reads from ${disk.name} are checked again`);
     ledger.lostCache = null;
+  }
+
+  /** An fsync promises what was acknowledged when it began, even if a later write hides that loss from reads. */
+  #mayShowLoss(bio: Bio, { durable }: Disk): boolean {
+    if (bio.region !== FLUSH) return this.#writes.includes(bio);
+    return bio.floor.some((value, block) => (durable[block] as number) < value);
   }
 
   /** The loss was found before the table began. So that table copies the leg, and need not be replaced. */
