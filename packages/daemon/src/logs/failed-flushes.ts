@@ -1,23 +1,18 @@
 import { sleep } from '@dmlog/base';
-import { hasLostWrites } from '@dmlog/device-mapper';
 import { type DiskLog, type Effects, ReplyKind } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { LabelledLegs } from '../devices/opened-store.js';
-import { findLegHealth } from '../failover/tables.js';
-import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { LateAnswers } from '../requests/served.js';
+import { type LoneTable, mayHaveFailedFsync } from './unlogged-writes.js';
 
 const REPEAT_MS = 1000;
 
 export const LAST_LEG_WAIT = 'I/O waits until that leg works, or is unplugged';
 
-interface FailedFlushesInit extends Pick<LateAnswers, 'reply' | 'whenServed'> {
-  readonly uuid: string;
+interface FailedFlushesInit extends LoneTable, Pick<LateAnswers, 'reply' | 'whenServed'> {
   readonly disk: Pick<DiskLog, 'areMarksDurable'>;
   readonly labelled: Pick<LabelledLegs, 'afterFailedFlush' | 'hasDurableMarks' | 'isFirstPulled'>;
-  /** Absent: the legs' letters cannot be read. */
-  readonly probe: SurvivorProbe | undefined;
   readonly logger: Logger;
 }
 
@@ -59,18 +54,11 @@ export class FailedFlushes {
 
   async #answer(seq: number, port: number, errno: number): Promise<void> {
     const { uuid, labelled, whenServed, reply, logger } = this.#init;
-    const mustWait = (await this.#mayHaveFailedFsync()) && !(await labelled.isFirstPulled());
+    const mustWait = (await mayHaveFailedFsync(this.#init)) && !(await labelled.isFirstPulled());
     if (mustWait && !this.#isRepeated)
       logger.error({ uuid }, `THE LAST LEG HAS FAILED, and takes no marks: ${LAST_LEG_WAIT}`);
     this.#isRepeated = mustWait;
     if (mustWait) await sleep(REPEAT_MS);
     whenServed(() => reply(seq, port, mustWait ? Errno.EAGAIN : errno));
-  }
-
-  /** If the leg has failed before its stand-in, unmarked writes go to the stand-in, and fail (fail_mirror). */
-  async #mayHaveFailedFsync(): Promise<boolean> {
-    const { uuid, probe } = this.#init;
-    const legs = probe ? await findLegHealth(probe.ask, uuid).catch(() => []) : [];
-    return legs.every(hasLostWrites);
   }
 }

@@ -1,3 +1,4 @@
+import { hasLostWrites } from '@dmlog/device-mapper';
 import type { DiskLog } from '@dmlog/log';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import { guardsMarks } from '../devices/table-permits.js';
@@ -6,12 +7,15 @@ import { EndCheck, STATUS_MS_MAX } from '../leg-health/end-check.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { LateAnswers } from '../requests/served.js';
 
-export interface TableWithoutState extends Pick<LateAnswers, 'reply' | 'whenServed'> {
+export interface LoneTable {
   readonly uuid: string;
-  readonly disk: DiskLog;
-  readonly labelled: LabelledLegs | undefined;
   /** Absent: the legs' letters cannot be read. */
   readonly probe: SurvivorProbe | undefined;
+}
+
+export interface TableWithoutState extends LoneTable, Pick<LateAnswers, 'reply' | 'whenServed'> {
+  readonly disk: DiskLog;
+  readonly labelled: LabelledLegs | undefined;
 }
 
 /**
@@ -27,9 +31,9 @@ export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boole
     !guardsMarks(disk.parameters.permit);
   const check: EndCheck<boolean> = new EndCheck({
     isDue,
-    check: () => hasTakenAllWrites(table),
+    check: () => mayHaveFailedFsync(table),
     record: () => {
-      if (isDue() && check.result?.found !== true) disk.doubtMarks();
+      if (isDue() && check.result?.found !== false) disk.doubtMarks();
       return null;
     },
     msMax: STATUS_MS_MAX,
@@ -39,8 +43,11 @@ export function checkForUnloggedWrites(table: TableWithoutState): EndCheck<boole
   return check;
 }
 
-/** Whether the letter of the first leg shows no failed write or fsync. Never rejects. */
-async function hasTakenAllWrites({ uuid, probe }: TableWithoutState): Promise<boolean> {
-  const [leg] = probe ? await findLegHealth(probe.ask, uuid).catch(() => []) : [];
-  return leg?.health === 'A' || leg?.health === 'R';
+/**
+ * Whether both the leg and its stand-in may have failed a write or an fsync. If the leg fails first, unmarked writes go
+ * to the stand-in, and fail (fail_mirror). Never rejects.
+ */
+export async function mayHaveFailedFsync({ uuid, probe }: LoneTable): Promise<boolean> {
+  const legs = probe ? await findLegHealth(probe.ask, uuid).catch(() => []) : [];
+  return legs.every(hasLostWrites);
 }

@@ -50,7 +50,7 @@ export const FIRST_WRITE_BUGS: readonly Mutation[] = [
     on: 'all faults and shared labels',
   },
   {
-    ...change('daemon/src/logs/failed-flushes.ts', 'legs.every(hasLostWrites)', 'false'),
+    ...change('daemon/src/logs/failed-flushes.ts', 'await mayHaveFailedFsync(this.#init)', 'false'),
     name: 'failed fsync: a FLUSH fails after it',
     seed: 12_411_530_080,
     on: 'all faults and labels',
