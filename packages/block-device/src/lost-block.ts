@@ -7,7 +7,11 @@ import type { LegIo } from './leg-io.js';
 const ROUNDS = 3;
 
 /** Null: the leg cannot read the block. */
-async function digestOf(leg: LegIo, { from, length }: Range, buffer: Uint8Array): Promise<string | null> {
+async function digestOf(
+  leg: Pick<LegIo, 'read'>,
+  { from, length }: Range,
+  buffer: Uint8Array,
+): Promise<string | null> {
   const data = buffer.subarray(0, length);
   return leg.read(data, from).then(
     () => createHash('sha256').update(data).digest('hex').slice(0, 32),
@@ -15,17 +19,22 @@ async function digestOf(leg: LegIo, { from, length }: Range, buffer: Uint8Array)
   );
 }
 
-/** Whether the leg works, and cannot read this block. Never rejects. */
+/**
+ * Whether the leg works, and cannot read this block. Never rejects.
+ *
+ * @param distance of the block that has to be good, as a share of the mirror.
+ */
 export async function failsOnly(
-  leg: LegIo,
+  leg: Pick<LegIo, 'read'>,
   block: Range,
   mirrorBytes: number,
   buffer: Uint8Array,
+  distance = 1 / 2,
 ): Promise<boolean> {
   const canRead = async (range: Range): Promise<boolean> => (await digestOf(leg, range, buffer)) !== null;
   // Bad sectors come in groups, so the good block is sought far away.
   const blocks = Math.floor(mirrorBytes / BLOCK_BYTES);
-  const far = Math.floor(block.from / BLOCK_BYTES + blocks / 2) % blocks;
+  const far = Math.floor(block.from / BLOCK_BYTES + blocks * distance) % blocks;
   const good = { from: far * BLOCK_BYTES, length: BLOCK_BYTES };
   for (let round = 0; round < ROUNDS; round++)
     if (!(await canRead(good)) || (await canRead(block))) return false;

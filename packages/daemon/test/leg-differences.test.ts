@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { findDifference, type ReadableLeg } from '../src/devices/leg-differences.js';
+import { findDifference, pastBadBlocks, type ReadableLeg } from '../src/devices/leg-differences.js';
 
 const BYTES = 1 << 20;
 const ALL = [{ from: 0, length: BYTES }];
@@ -44,4 +44,21 @@ it('fails if a leg cannot be read', async () => {
   const [a] = disks();
   const dead = { ...legOf(a), read: () => Promise.reject(new Error('EIO')) };
   await expect(findDifference([legOf(a), dead], ALL)).rejects.toThrow('EIO');
+});
+
+const withBadBytes = (data: Uint8Array, isBad: (from: number, to: number) => boolean): ReadableLeg => ({
+  ...legOf(data),
+  read: (target, from) =>
+    isBad(from, from + target.byteLength) ? Promise.reject(new Error('EIO')) : legOf(data).read(target, from),
+});
+
+it('compares past two bad areas of a leg, but not with a dead leg', async () => {
+  const [a, b] = disks();
+  const compare = (leg: ReadableLeg) => findDifference(pastBadBlocks([leg, legOf(b)], BYTES), ALL, []);
+  const worn = withBadBytes(a, (from, to) => [0, BYTES / 2].some((byte) => from <= byte && byte < to));
+  b[0] = 1;
+  expect(await compare(worn)).toBeNull();
+  b[8192] = 1;
+  expect(await compare(worn)).toBe(8192);
+  await expect(compare(withBadBytes(a, () => true))).rejects.toThrow('EIO');
 });

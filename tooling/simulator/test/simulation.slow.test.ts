@@ -731,6 +731,8 @@ const STORY_SEEDS = [
   12_612_000_124,
   // A leg reports its lost cache to one node, while an fsync of the other succeeds.
   12_712_000_708,
+  // The daemon dies in a flush. The next one compares the legs, and the first has bad sectors.
+  13_011_001_364,
   // A held table cannot compare a region of a stale leg, and writes it. That leg works again by then.
   11_101_000_739, 11_601_000_446,
 ];

@@ -3,7 +3,7 @@ import { RegionBitmap } from '@dmlog/bitmap';
 import { DeviceError } from '@dmlog/block-device';
 import { LostWritesError, type Range } from '@dmlog/block-device/internal';
 import type { LogParameters } from '@dmlog/log';
-import { findDifference, type ReadableLeg } from '../devices/leg-differences.js';
+import { findDifference, pastBadBlocks, type ReadableLeg } from '../devices/leg-differences.js';
 import type { Legs } from '../devices/opened-store.js';
 
 export interface LogRegions {
@@ -105,7 +105,10 @@ export class InterruptedFlush {
     try {
       const opened = await legs.open?.(this.#init.uuid);
       if (opened == null) return notYet('device-mapper does not name them');
-      return await this.#compareSuspects(opened).finally(() => Promise.all(opened.map((leg) => leg.close())));
+      const readers = pastBadBlocks(opened, this.#init.parameters.targetSectors * SECTOR_BYTES);
+      return await this.#compareSuspects(readers).finally(() =>
+        Promise.all(opened.map((leg) => leg.close())),
+      );
     } catch (error) {
       return isOwnFault(error) ? notYet(errorText(error)) : lost(`cannot be compared: ${errorText(error)}`);
     }

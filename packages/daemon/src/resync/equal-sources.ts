@@ -2,19 +2,10 @@
 
 import { SECTOR_BYTES, withTimeout } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
-import { alignedBuffer } from '@dmlog/block-device';
-import {
-  BLOCK_BYTES,
-  failsOnly,
-  type LegIo,
-  type LegPlace,
-  type openLegs,
-  piecesOf,
-  type Range,
-} from '@dmlog/block-device/internal';
+import type { LegPlace, openLegs, Range } from '@dmlog/block-device/internal';
 import type { DiskLog } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
-import { findDifference, type ReadableLeg } from '../devices/leg-differences.js';
+import { findDifference, pastBadBlocks } from '../devices/leg-differences.js';
 import { rangeOfRegions } from './region-range.js';
 
 /** RESUME waits for the comparison, and the kernel repeats a request after 15 s. */
@@ -43,34 +34,10 @@ export async function areSourcesEqual(
   const compare = async (): Promise<boolean> => {
     const legs = await open(places);
     const closeAll = () => Promise.all(legs.map((leg) => leg.close()));
-    const readers = legs.map((leg) => pastBadBlocks(leg, legs, parameters.targetSectors * SECTOR_BYTES));
+    const readers = pastBadBlocks(legs, parameters.targetSectors * SECTOR_BYTES);
     return (await findDifference(readers, dirtyRanges(), []).finally(closeAll)) === null;
   };
   const areEqual = await withTimeout(compare(), COMPARE_MS_MAX).catch(() => false);
   isWanted = false;
   return areEqual === true;
-}
-
-/** Reads a leg's bad blocks from the other legs. If only the first leg stayed complete, its bad blocks would be lost. */
-function pastBadBlocks(leg: LegIo, legs: readonly LegIo[], mirrorBytes: number): ReadableLeg {
-  const readBlock = async (data: Uint8Array, block: Range): Promise<void> => {
-    const canRead = (source: LegIo) =>
-      source.read(data, block.from).then(
-        () => true,
-        () => false,
-      );
-    if (await canRead(leg)) return;
-    if (!(await failsOnly(leg, block, mirrorBytes, alignedBuffer(BLOCK_BYTES))))
-      throw new Error(`leg ${leg.place.name} fails`);
-    for (const other of legs) if (other !== leg && (await canRead(other))) return;
-    data.fill(0);
-  };
-  return {
-    close: () => leg.close(),
-    read: (target, from) =>
-      leg.read(target, from).catch(async () => {
-        for (const block of piecesOf({ from, length: target.byteLength }, BLOCK_BYTES))
-          await readBlock(target.subarray(block.from - from).subarray(0, block.length), block);
-      }),
-  };
 }

@@ -366,4 +366,14 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     seed: 12_612_000_124,
     on: 'all faults and shared labels',
   },
+  {
+    ...change(
+      'daemon/src/logs/interrupted-flush.ts',
+      '#compareSuspects(readers)',
+      '#compareSuspects(opened)',
+    ),
+    name: 'a bad sector counts as a lost write after an interrupted flush',
+    seed: 13_011_001_364,
+    on: 'all faults and labels',
+  },
 ];
