@@ -38,14 +38,18 @@ export class SavedMarks {
     return runs.map(([from, to]) => [Math.min(from, regionCount), Math.min(to, regionCount)]);
   }
 
-  /** Removes the file once the log has stored all its marks. Never rejects. */
-  async review(
+  /** Removes the file once the log has stored all its marks. Null: there is nothing to remove. Never rejects. */
+  review(
     uuid: string,
     disk: Pick<DiskLog, 'regionCount' | 'bitmaps' | 'areMarksDurable'>,
-  ): Promise<void> {
+  ): Promise<void> | null {
     const runs = this.of(uuid, disk.regionCount);
-    if (runs.length === 0 || !disk.areMarksDurable) return;
-    if (runs.some(([from, to]) => disk.bitmaps.clean.countRange(from, to) > 0)) return;
+    if (runs.length === 0 || !disk.areMarksDurable) return null;
+    if (runs.some(([from, to]) => disk.bitmaps.clean.countRange(from, to) > 0)) return null;
+    return this.#remove(uuid);
+  }
+
+  async #remove(uuid: string): Promise<void> {
     try {
       await this.#files.enqueue(() => this.#files.remove(stateFileNameOf(uuid)));
     } catch (err) {
