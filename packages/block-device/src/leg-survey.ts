@@ -1,6 +1,6 @@
 /** Which devices the legs of a mirror are, and whether they hold the same. */
 
-import { SECTOR_BYTES, systemCode, withTimeout } from '@dmlog/base';
+import { SECTOR_BYTES, withTimeout } from '@dmlog/base';
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { acknowledgesWithout } from '@dmlog/device-mapper/internal';
 import type { FoundLeg, RecordedLegs } from '@dmlog/log';
@@ -8,7 +8,7 @@ import type { ImageSubject, LegIdentity } from '@dmlog/log/internal';
 import { alignedBuffer } from './aligned.js';
 import { closeDescriptor, O, openDescriptor, readDescriptor } from './descriptor.js';
 import { currentBoot, findLeg, type NamedLeg } from './leg-identity.js';
-import { nodePathsOf, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
+import { isNotInSysfs, nodePathsOf, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
 export interface SurveyedLeg extends Partial<NamedLeg> {
   /** `major:minor` */
@@ -68,7 +68,7 @@ export function surveyLine(
 
 /** For a failed probe of a leg. Throws the error again, unless the leg has left sysfs. */
 function asPulled(error: unknown): Pick<SurveyedLeg, 'identity' | 'isPulled'> {
-  if (systemCode((error as Error).cause) !== 'ENOENT') throw error;
+  if (!isNotInSysfs(error)) throw error;
   return { identity: null, isPulled: true };
 }
 

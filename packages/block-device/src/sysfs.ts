@@ -275,12 +275,12 @@ async function blockDirectory(deviceNumber: string, roots: SystemRoots): Promise
   }
 }
 
+/** Whether a look at a device has failed because it is not in sysfs. */
+export const isNotInSysfs = (error: unknown): boolean => systemCode((error as Error).cause) === 'ENOENT';
+
 /** No I/O reaches such a device, even if its disk is plugged again. Never rejects. */
 export const hasLeftSysfs = (deviceNumber: string): Promise<boolean> =>
-  blockDirectory(deviceNumber, SYSTEM_ROOTS).then(
-    () => false,
-    (error: Error) => systemCode(error.cause) === 'ENOENT',
-  );
+  blockDirectory(deviceNumber, SYSTEM_ROOTS).then(() => false, isNotInSysfs);
 
 async function readNumber(path: string, deviceNumber: string): Promise<number> {
   const text = await tryAttribute(path);

@@ -74,8 +74,7 @@ export async function doubtDeadFirst(
     // A pulled disk has lost its cache. `refresh` finds it again only by the record of a table that began.
     rightFirst = Math.max(0, plugged.indexOf(true));
   }
-  const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;
-  return rightFirst === 0 ? null : { reason, copies: false, rightFirst, areOthersComplete: true };
+  return rightFirst === 0 ? null : { ...unreadable(first, rightFirst), areOthersComplete: true };
 }
 
 /**
@@ -92,8 +91,7 @@ export async function doubtDeadSource(
   if ((await isReadable(first)) !== false) return null;
   const isSource = await Promise.all(devices.map((leg, at) => at > 0 && isComplete[at] && isReadable(leg)));
   const rightFirst = isSource.indexOf(true);
-  const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;
-  return rightFirst < 0 ? null : { reason, copies: false, rightFirst };
+  return rightFirst < 0 ? null : unreadable(first, rightFirst);
 }
 
 /**
@@ -114,6 +112,12 @@ export async function doubtFailedFirst(
   const reason = `the first leg, ${entries[0].name}, has failed since this table was loaded`;
   return rightFirst < 0 ? null : { reason, copies: false, rightFirst };
 }
+
+const unreadable = (first: Pick<RecordedLeg, 'name' | 'deviceNumber'>, rightFirst: number): ImageDoubt => ({
+  reason: `the first leg, ${first.name || first.deviceNumber}, cannot be read`,
+  copies: false,
+  rightFirst,
+});
 
 const isPlugged = ({ deviceNumber }: Pick<RecordedLeg, 'deviceNumber'>): Promise<boolean> =>
   findLeg(deviceNumber ?? '').then(

@@ -181,6 +181,6 @@ export class Ledger {
 }
 
 /** The first place at which `values` is older than `floor`; −1: none. */
-function lacking(values: readonly number[], floor: readonly number[]): number {
+export function lacking(values: readonly number[], floor: readonly number[]): number {
   return floor.findIndex((least, i) => (values[i] as number) < least);
 }

@@ -2,6 +2,7 @@ import { type Bio, FLUSH } from '../kernel/bio.js';
 import type { Mirror } from '../kernel/mirror.js';
 import type { Disk } from './disk.js';
 import type { MediaSite } from './faults.js';
+import { lacking } from './ledger.js';
 
 /**
  * Any leg of a whole mirror loses its cache, fails one flush, and works again. The flush may be the kernel's or
@@ -56,7 +57,7 @@ export class LostCaches {
   /** An fsync promises what was acknowledged when it began, even if a later write hides that loss from reads. */
   #mayShowLoss(bio: Bio, { durable }: Disk): boolean {
     if (bio.region !== FLUSH) return this.#writes.includes(bio);
-    return bio.floor.some((value, block) => (durable[block] as number) < value);
+    return lacking(durable, bio.floor) >= 0;
   }
 
   /** The loss was found before the table began. So that table copies the leg, and need not be replaced. */

@@ -89,8 +89,8 @@ const ANSWERS_WITHOUT_LOG: Mutation = {
 const WITHOUT_PROOF: Mutation = {
   name: 'without the proof of a founder',
   file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
-  find: 'refuseUnproven(refuseShorter(found, image, replica.parameters), coordinator)',
-  replace: 'found',
+  find: 'const awaitsLog = standby === null &&',
+  replace: 'const awaitsLog = false &&',
 };
 
 /** Bugs that the worlds with labels have to find. */

@@ -31,6 +31,12 @@ const UNPROVEN_IN_USE = `${UNPROVEN}: bring that leg back. Or take the mirror do
 /** For a table that is in use or halted. It cannot be refused, and its founder must not overwrite the record. */
 const UNREAD: ImageSubject = { legs: [], doubt: null, keepsRecord: true };
 
+/** The table must not start, in any order of its legs. */
+const refused = (subject: ImageSubject, reason: string): ImageSubject => ({
+  ...subject,
+  doubt: { reason, copies: false, rightFirst: null },
+});
+
 interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
   readonly standby: SharedStandby | null;
@@ -116,9 +122,13 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
     if (!isFounding) return found;
     // A ring change voids a refusal, and the legs of a device that is being removed cannot be probed again.
     if (found === null && replica.mirror === 'resuming' && founder.stoppedStart) return founder.stoppedStart;
-    const judged = await (standby === null
-      ? refuseUnproven(refuseShorter(found, image, replica.parameters), coordinator)
-      : standby.judge(isRead ? image : null, found));
+    // `dmlogctl up` leaves the proof to the group if another node is in it. But that node may have been waiting
+    // for its legs itself (rule: a lone leg needs a witness).
+    const awaitsLog = standby === null && found !== null && !(await isProven(coordinator));
+    const checked = awaitsLog
+      ? refused(found, UNPROVEN_START)
+      : refuseShorter(found, image, replica.parameters);
+    const judged = standby === null ? checked : await standby.judge(isRead ? image : null, found);
     const subject = isRead ? judged : (judged ?? (await refuseUnread(founder)));
     const doubt = subject?.doubt;
     const isLabelled = replica.parameters.labelled === true;
@@ -132,7 +142,6 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
       const { ask, actAlone: act } = coordinator.devices;
       const { reason: why, rightFirst } = doubt;
       founder.stoppedStart = subject;
-      const awaitsLog = why === UNPROVEN_START;
       const isRemoved = await stopStart({ ask, act }, logger, {
         uuid,
         why,
@@ -207,7 +216,7 @@ async function refuseUnread(founder: Founder): Promise<ImageSubject | null> {
   const { syncMode, labelled } = founder.replica.parameters;
   if (founder.coordinator === null || syncMode !== 'default' || labelled === true) return null;
   if (isLvmUuid((await founder.mapperDevice())?.uuid)) return null;
-  return { legs: [], doubt: { reason: UNREADABLE_LOG, copies: false, rightFirst: null } };
+  return refused({ legs: [], doubt: null }, UNREADABLE_LOG);
 }
 
 /** The numbers of disks that were pulled before any record named them. They would never be found again. */
@@ -232,8 +241,7 @@ async function refusePulled(
   if (subject === null) return null;
   const [pulled] = await unnamedPulled(subject, coordinator);
   if (pulled === undefined) return subject;
-  const reason = `the disk of leg ${pulled} was pulled: bring it back, and start the mirror again`;
-  return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+  return refused(subject, `the disk of leg ${pulled} was pulled: bring it back, and start the mirror again`);
 }
 
 /** A table in use cannot be refused, so its new log begins without such disks. Null: the first leg is one of them. */
@@ -247,18 +255,6 @@ async function withoutPulled(
   return { ...subject, devices, legs: devices.map(({ identity }) => identity) };
 }
 
-/**
- * `dmlogctl up` leaves this check to the group if another node is in it. But that node may have been waiting
- * for its legs itself (rule: a lone leg needs a witness).
- */
-async function refuseUnproven(
-  subject: ImageSubject | null,
-  coordinator: LegCoordinator | null,
-): Promise<ImageSubject | null> {
-  if (subject === null || (await isProven(coordinator))) return subject;
-  return { ...subject, doubt: { reason: UNPROVEN_START, copies: false, rightFirst: null } };
-}
-
 /** Such a table could never write the log. */
 const hasGrown = (image: Uint8Array, { labelled, targetSectors }: LogParameters): boolean =>
   labelled === true && (readImageRecord(image)?.targetSectors ?? 0) > targetSectors;
@@ -270,8 +266,7 @@ function refuseShorter(
   parameters: LogParameters,
 ): ImageSubject | null {
   if (subject === null || !hasGrown(image, parameters)) return subject;
-  const reason = 'the mirror has grown: run dmlogctl up again';
-  return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+  return refused(subject, 'the mirror has grown: run dmlogctl up again');
 }
 
 /** Like {@link isProven}, and tells the operator of a failure. */
