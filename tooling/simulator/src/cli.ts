@@ -12,7 +12,15 @@ import { PLANTED_BUGS } from './planted-bugs.js';
 import { runAll, Simulator } from './pool.js';
 import { shrink } from './shrink.js';
 import { measureSpeed } from './speed.js';
-import { describeExcuses, describeFailure, parseSteps, summary, textOfSteps } from './text.js';
+import {
+  commandOf,
+  describeExcuses,
+  describeFailure,
+  nameOfRun,
+  parseSteps,
+  summary,
+  textOfSteps,
+} from './text.js';
 
 const SEEDS_DEFAULT = 200;
 const SPEED_SEEDS = 150;
@@ -26,6 +34,8 @@ const EXIT_FAILURE = 1;
 
 interface Options {
   readonly seed?: number;
+  readonly variation?: number;
+  readonly variations?: number;
   readonly from: number;
   readonly seeds?: number;
   readonly steps?: number;
@@ -51,6 +61,8 @@ const program = new Command('simulate')
     'Plays stories of kernels, daemons, disks and networks that fail, one for each seed, and checks what must hold.',
   )
   .option('--seed <n>', 'one run, bit for bit as it was', whole)
+  .option('--variation <n>', 'another course in the world of each seed', whole)
+  .option('--variations <n>', 'so many courses in the world of each seed', whole)
   .option('--from <n>', 'first seed; from 1000001 on, each million is one family: see README.md', whole, 1)
   .option('--seeds <n>', `how many; default ${SEEDS_DEFAULT}`, whole)
   .option('--steps <n>', 'steps with faults, instead of as many as the seed has', whole)
@@ -82,8 +94,8 @@ function commit(): string {
 }
 
 function orderOf(seed: number, trace: boolean): Order {
-  const { steps = null, only, without = [] } = options;
-  return { seed, steps, only: only === undefined ? null : parseSteps(only), trace, without };
+  const { variation = 0, steps = null, only, without = [] } = options;
+  return { seed, variation, steps, only: only === undefined ? null : parseSteps(only), trace, without };
 }
 
 async function playOne(seed: number): Promise<number> {
@@ -122,18 +134,22 @@ async function shorten(simulator: Simulator, report: Report): Promise<void> {
   });
   for (const line of told.story) console.log(line);
   console.log(describeFailure(short, commit()));
-  console.log(
-    `again: pnpm simulate --seed ${report.seed} --steps ${last} --only ${textOfSteps(steps)} --trace`,
-  );
+  console.log(`again: ${commandOf(report)} --steps ${last} --only ${textOfSteps(steps)} --trace`);
 }
 
 /** Seeds from `--from` on, as many as were asked for; in a long run until it is long enough. */
 function* orders(totals: { readonly steps: number }): Generator<Order, void> {
-  const { from, long } = options;
+  const { seed: only, from, long } = options;
+  if (only !== undefined) return yield* variationsOf(only);
   const untilLong = long === true && options.seeds === undefined;
   const least = options.seeds ?? (untilLong ? LONG_SEEDS : SEEDS_DEFAULT);
   for (let i = 0; i < least || (untilLong && totals.steps < LONG_STEPS); i++)
-    for (const seed of seedsOfRound(from + i)) yield orderOf(seed, false);
+    for (const seed of seedsOfRound(from + i)) yield* variationsOf(seed);
+}
+
+function* variationsOf(seed: number): Generator<Order, void> {
+  const { variation: first = 0, variations = 1 } = options;
+  for (let i = 0; i < variations; i++) yield { ...orderOf(seed, false), variation: first + i };
 }
 
 /** What is told while seeds are played: on a terminal in place, else now and then. */
@@ -142,13 +158,14 @@ function progress(totals: { readonly runs: number; readonly steps: number }, fai
 }
 
 async function playMany(): Promise<number> {
-  const { from, threads, keepGoing = false } = options;
+  const { seed, from, threads, keepGoing = false } = options;
   const coverage = new Coverage();
   const totals = { runs: 0, steps: 0, requests: 0, milliseconds: 0 };
   const startedAt = Date.now();
   const failures: Report[] = [];
   const excused: Excuse[] = [];
-  console.log(`commit ${commit()}, seeds from ${from} on, ${threads} at a time`);
+  const what = seed === undefined ? `seeds from ${from} on` : `variations of seed ${seed}`;
+  console.log(`commit ${commit()}, ${what}, ${threads} at a time`);
   const { isTTY } = process.stderr;
   let toldAt = startedAt;
   const tell = () => {
@@ -183,7 +200,7 @@ async function playMany(): Promise<number> {
   const [first, ...others] = failures.sort((a, b) => a.seed - b.seed);
   if (first !== undefined) {
     console.log(describeFailure(first, commit()));
-    if (others.length > 0) console.log(`failing seeds: ${failures.map(({ seed }) => seed).join(', ')}`);
+    if (others.length > 0) console.log(`failing seeds: ${failures.map(nameOfRun).join(', ')}`);
     return EXIT_FAILURE;
   }
   if (options.long === true && coverage.missing.length > 0) {
@@ -205,7 +222,7 @@ async function playBugs(filter: string): Promise<number> {
         const how = report?.failure;
         console.log(
           how
-            ? `found by seed ${report.seed}, in run ${seeds}: ${bug}: ${how.invariant} ${how.message.split('\n')[0]?.slice(0, 110)}`
+            ? `found by seed ${nameOfRun(report)}, in run ${seeds}: ${bug}: ${how.invariant} ${how.message.split('\n')[0]?.slice(0, 110)}`
             : `SURVIVED ${seeds} seeds: ${bug}`,
         );
       },
@@ -218,4 +235,5 @@ if (options.speed === true)
   await measureSpeed({ from: options.from, count: options.seeds ?? SPEED_SEEDS }, console.log);
 else if (options.bugs !== undefined)
   process.exitCode = await playBugs(options.bugs === true ? '' : options.bugs);
-else process.exitCode = options.seed === undefined ? await playMany() : await playOne(options.seed);
+else if (options.seed === undefined || options.variations !== undefined) process.exitCode = await playMany();
+else process.exitCode = await playOne(options.seed);

@@ -64,9 +64,21 @@ function isPlayedOn({ on }: Mutation, seed: number): boolean {
   }
 }
 
-/** The seed that is known to find it, then seeds from 1 on whose world runs the code in question. */
+/**
+ * The run that is known to find the bug comes first. Any change of the product can give that run another course, but
+ * its world still suits the bug. So its variations follow, with a new seed after every third.
+ */
+function* runsFor(mutation: Mutation): Generator<{ seed: number; variation: number }> {
+  const { seed: known, variation: first = 0 } = mutation;
+  let variation = first;
+  for (const seed of seedsFor(mutation)) {
+    if (known !== undefined) for (let i = 0; i < 3; i++) yield { seed: known, variation: variation++ };
+    yield { seed, variation: 0 };
+  }
+}
+
+/** Seeds from 1 on whose world runs the code in question. */
 function* seedsFor(mutation: Mutation): Generator<number> {
-  if (mutation.seed !== undefined) yield mutation.seed;
   const before = Object.entries(FAMILIES).find(([name]) => name === mutation.on)?.[1];
   const fits = (seed: number): boolean =>
     before === undefined
@@ -75,10 +87,7 @@ function* seedsFor(mutation: Mutation): Generator<number> {
   for (let seed = (before ?? 0) + 1; ; seed++) if (seed !== mutation.seed && fits(seed)) yield seed;
 }
 
-/**
- * Simulates with a planted bug until it is found. Seeds are tried from 1 on, and only those whose world runs
- * the code in question. `unbroken` has no bug; hunts share it, as a warm simulator is much faster.
- */
+/** Simulates with a planted bug until it is found. `unbroken` has no bug; hunts share it, as a warm simulator is much faster. */
 export async function hunt(
   mutation: Mutation,
   { runsMax, unbroken }: { runsMax: number; unbroken: Simulator },
@@ -90,13 +99,14 @@ export async function hunt(
   const control = givenPath === undefined ? unbroken : new Simulator(givenPath);
   let runs = 0;
   try {
-    for (const seed of seedsFor(mutation)) {
+    for (const run of runsFor(mutation)) {
       if (runs >= runsMax) break;
       runs++;
-      const report = await simulator.run({ seed, steps: null, only: null, trace: false });
+      const order = { ...run, steps: null, only: null, trace: false };
+      const report = await simulator.run(order);
       if (report.failure === null) continue;
       // What is wrong without the bug, too, is another one.
-      const without = await control.run({ seed, steps: null, only: null, trace: false });
+      const without = await control.run(order);
       if (without.failure === null) return { bug: mutation.name, report, seeds: runs };
     }
     return { bug: mutation.name, report: null, seeds: runs };

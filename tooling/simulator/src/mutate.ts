@@ -12,8 +12,9 @@ export interface Mutation {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
-  /** A seed that found it: played first. */
+  /** A seed that found it, and in which variation: played first. */
   readonly seed?: number;
+  readonly variation?: number;
   /** Changes that are made with the bug and without. The seed must pass with them alone. */
   readonly given?: Mutation | readonly Mutation[];
   /** Of the worlds in which legs die, those that are worth a try. Default: all. */

@@ -4,6 +4,8 @@ import type { Excuse } from './excuses.js';
 /** What a worker is asked to simulate. */
 export interface Order {
   readonly seed: number;
+  /** Another course in the seed's world. Absent: 0, the seed's own. */
+  readonly variation?: number;
   readonly steps: number | null;
   /** Steps with faults that are taken; null: all. */
   readonly only: readonly number[] | null;
@@ -15,6 +17,7 @@ export interface Order {
 /** What came of it. */
 export interface Report {
   readonly seed: number;
+  readonly variation: number;
   readonly steps: number;
   /** Steps before the faults end. */
   readonly stepsWithFaults: number;

@@ -54,6 +54,10 @@ export class Random {
   }
 }
 
+/** The chance of a run. The seed alone decides the world; each `variation` of it takes another course. */
+export const courseOf = ({ seed, variation = 0 }: { seed: number; variation?: number }): Random =>
+  new Random(seed ^ mix(variation), 0);
+
 function mix(value: number): number {
   let x = value | 0;
   x = Math.imul(x ^ (x >>> 16), 0x7feb352d);

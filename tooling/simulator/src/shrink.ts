@@ -19,7 +19,13 @@ export async function shrink(
   let runs = 0;
   const fails = async (only: readonly number[]): Promise<boolean> => {
     runs++;
-    const one = await run({ seed: failed.seed, steps: last, only, trace: false });
+    const one = await run({
+      seed: failed.seed,
+      variation: failed.variation,
+      steps: last,
+      only,
+      trace: false,
+    });
     if (one.failure?.invariant !== invariant) return false;
     report = one;
     return true;

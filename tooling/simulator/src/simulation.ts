@@ -40,6 +40,7 @@ export async function simulate(order: Order): Promise<Report> {
   const { seed, steps, requests, coverage, failure } = await world.run();
   return {
     seed,
+    variation: order.variation ?? 0,
     steps,
     stepsWithFaults: world.parameters.steps,
     requests,

@@ -4,11 +4,20 @@ import type { Thread } from './kernel/thread.js';
 import type { Report } from './orders.js';
 
 /** One line, and how to see more. */
-export function describeFailure({ seed, parameters, failure }: Report, commit: string): string {
+export const nameOfRun = ({ seed, variation }: Report): string =>
+  variation === 0 ? `${seed}` : `${seed} in variation ${variation}`;
+
+/** The command that plays this run again. */
+export const commandOf = ({ seed, variation }: Report): string =>
+  `pnpm simulate --seed ${seed}${variation === 0 ? '' : ` --variation ${variation}`}`;
+
+export function describeFailure(report: Report, commit: string): string {
+  const { seed, variation, parameters, failure } = report;
   if (failure === null) return `seed ${seed}: nothing found`;
   const { invariant, step, node, region, message } = failure;
   const where = [
     `seed=${seed}`,
+    ...(variation === 0 ? [] : [`variation=${variation}`]),
     `commit=${commit}`,
     `step=${step}`,
     ...(node === null ? [] : [`node=${node}`]),
@@ -17,7 +26,7 @@ export function describeFailure({ seed, parameters, failure }: Report, commit: s
   return [
     `FAIL ${invariant} ${where.join(' ')}: ${message}`,
     `  ${parameters}`,
-    `  the story: pnpm simulate --seed ${seed} --trace; the shortest one: pnpm simulate --seed ${seed} --shrink`,
+    `  the story: ${commandOf(report)} --trace; the shortest one: ${commandOf(report)} --shrink`,
   ].join('\n');
 }
 

@@ -15,7 +15,7 @@ import { memoryFiles } from './memory-fs.js';
 import { Mercy } from './mercy.js';
 import { Operator } from './operator.js';
 import { describeWorld, type Parameters, parametersOf, type Resize } from './parameters.js';
-import { Random } from './random.js';
+import { courseOf, type Random } from './random.js';
 import type { Situations } from './situations.js';
 import type { Stage } from './stage.js';
 import { Standstill } from './standstill.js';
@@ -25,6 +25,8 @@ import { Workload } from './workload.js';
 
 export interface RunOptions {
   readonly seed: number;
+  /** See `Order`. */
+  readonly variation?: number;
   /** Steps with faults; null: as the seed has it. */
   readonly steps: number | null;
   /** Only these steps are taken, of those with faults. Null: all. */
@@ -92,7 +94,7 @@ export class World implements Stage {
     this.#options = options;
     const parameters = parametersOf(options.seed, options.steps);
     this.parameters = parameters;
-    this.random = new Random(options.seed, 0);
+    this.random = courseOf(options);
     drawFrom(this.random.next);
     setWorldClock(() => this.nowMs);
     const { nodeIds, clustered, chances, undeliveredMax } = parameters;

@@ -8,7 +8,7 @@ import { FLUSH } from '../kernel/bio.js';
 import { BLOCKS, EMPTY } from '../legs.js';
 import { LOG_BLOCK_BYTES, LogDisk } from '../log-disk.js';
 import { memoryFiles } from '../memory-fs.js';
-import { Random } from '../random.js';
+import { courseOf, type Random } from '../random.js';
 import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
 import type { RunOptions, RunResult } from '../world.js';
 import { BadSectors } from './bad-sectors.js';
@@ -84,7 +84,7 @@ export class LegWorld implements FaultSite {
     this.story = options.story;
     this.parameters = legParametersOf(options.seed, options.steps);
     const { clustered, regionCount, legCount } = this.parameters;
-    this.random = new Random(options.seed, 0);
+    this.random = courseOf(options);
     drawFrom(this.random.next);
     setWorldClock(() => this.nowMs);
     memoryFiles.reset();

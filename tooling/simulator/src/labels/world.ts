@@ -13,7 +13,7 @@ import { FLUSH } from '../kernel/bio.js';
 import { EMPTY } from '../legs.js';
 import { LogDisk } from '../log-disk.js';
 import { memoryFiles } from '../memory-fs.js';
-import { Random } from '../random.js';
+import { courseOf, type Random } from '../random.js';
 import { WitnessFile } from '../system/witness-file.js';
 import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
 import type { RunOptions, RunResult } from '../world.js';
@@ -96,7 +96,7 @@ export class LabelWorld implements FaultSite {
   constructor(options: RunOptions) {
     const parameters = labelParametersOf(options.seed, options.steps);
     const { clustered, nodeIds, legCount, witness } = parameters;
-    const random = new Random(options.seed, 0);
+    const random = courseOf(options);
     this.#options = options;
     this.story = options.story;
     this.parameters = parameters;
