@@ -55,7 +55,10 @@ const LABEL_SEEDS = [
   8_100_147,
   8_710_003,
 ];
-const UNEXCUSED_STORIES = [
+/** Stories that need more than their seed. */
+const OTHER_STORIES = [
+  // A node without daemon and marks has seen a leg pulled, and another node starts with that leg.
+  { seed: 110_540_572, variation: 30 },
   // The first leg dies just after the drop of a rebuild's target.
   { seed: 1_121_038, without: ['failed-target', 'unrecorded-legs'] },
 ] as const;
@@ -103,7 +106,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
   ]);
   const orders = [
     ...[...seeds].map(orderOf),
-    ...UNEXCUSED_STORIES.map((story) => ({ ...orderOf(story.seed), ...story })),
+    ...OTHER_STORIES.map((story) => ({ ...orderOf(story.seed), ...story })),
   ];
   const coverage = await expectNoFailure(orders);
   for (const situation of [

@@ -44,6 +44,13 @@ export const TABLE_END_BUGS: readonly Mutation[] = [
     on: 'shared labels',
   },
   {
+    ...change('daemon/src/cluster/legs/leg-coordinator.ts', ' || state.needReload.has(nodeId)', ''),
+    name: 'join: a node that has lost its state while no region was in sync counts as idle',
+    seed: 110_540_572,
+    variation: 30,
+    on: 'all faults and shared dead legs',
+  },
+  {
     ...UNAWAITED_DROP,
     name: 'end: the last node leaves before the drop of a leg that has failed its flush',
     seed: 3_612_504_071,

@@ -49,8 +49,8 @@ interface FollowerInit {
   readonly onChange: () => void;
   /** Resolves when no read of the mirror reaches a leg directly. */
   readonly stopDirectReads?: () => Promise<void>;
-  /** The reports of the other nodes that a halt waits for, or only of those with marks. Absent: there are none. */
-  readonly peerReports?: (haveMarks?: boolean) => readonly (Report | undefined)[];
+  /** The reports of the other nodes that a halt waits for, or only of those that may have written. Absent: none. */
+  readonly peerReports?: (onlyWriters?: boolean) => readonly (Report | undefined)[];
   /** See `UnknownKernels.awaited`. Absent: none. */
   readonly awaited?: () => readonly number[];
   readonly logger: Logger;
@@ -143,11 +143,10 @@ export class LegFollower {
     return true;
   }
 
-  /** A node of a labelled mirror has no daemon to check its legs, and may have writes in their caches. */
+  /** A node has no daemon to check its legs, and may have writes in their caches. */
   get #hasSilentWriter(): boolean {
-    const { host, peerReports, awaited } = this.#init;
-    if ((awaited?.().length ?? 0) > 0) return true;
-    return host.replica.parameters.labelled === true && peerReports?.(true).includes(undefined) === true;
+    const { peerReports, awaited } = this.#init;
+    return (awaited?.().length ?? 0) > 0 || peerReports?.(true).includes(undefined) === true;
   }
 
   /** Receives the reports of the other nodes. */

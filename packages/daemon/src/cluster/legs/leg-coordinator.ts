@@ -1,5 +1,6 @@
 import { LostWritesError } from '@dmlog/block-device/internal';
 import type { ReplicatedState } from '@dmlog/cluster';
+import type { NodeState } from '@dmlog/cluster/internal';
 import {
   type AheadFacts,
   type CopyPlan,
@@ -111,7 +112,7 @@ export class LegCoordinator {
       if (this.#isClosed) throw new Error('the log was given up');
       this.#wake();
     };
-    const peerReports = (haveMarks?: boolean) => this.#peerReports(haveMarks);
+    const peerReports = (onlyWriters?: boolean) => this.#peerReports(onlyWriters);
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange, peerReports });
     this.#resumers = new Resumers(host.replica, this.#follower.state);
     this.growth = new Growth({
@@ -228,11 +229,13 @@ export class LegCoordinator {
     return [this.#follower.report, ...this.reports.values()];
   }
 
-  #peerReports(haveMarks = false): (Report | undefined)[] {
+  #peerReports(onlyWriters = false): (Report | undefined)[] {
     const { state, member } = this.#init.host.replica;
     if (state === null) return [undefined];
+    // A daemon that has lost its state marks only the regions in sync, which can be none.
+    const mayHaveWritten = ({ nodeId, marks }: NodeState) => marks.count > 0 || state.needReload.has(nodeId);
     return [...state.nodes.values()]
-      .filter(({ nodeId, marks }) => nodeId !== member?.self.nodeId && (!haveMarks || marks.count > 0))
+      .filter((node) => node.nodeId !== member?.self.nodeId && (!onlyWriters || mayHaveWritten(node)))
       .map(({ nodeId }) => this.reports.get(nodeId));
   }
 
