@@ -1,6 +1,7 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
-import { bootCluster, disk } from '../src/index.js';
+import { bootCluster, type Cluster, disk } from '../src/index.js';
 import { DMLOGCTL, Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -21,31 +22,61 @@ echo >/run/loaded; cat /run/resume
 echo >/run/resumed
 `;
 
-it('`up` does not hand out a bare table with a dropped leg, whose RESUME has found no daemon', async () => {
+const WRITE = 'yes | dd of=/dev/mapper/m bs=4k seek=3 count=1 iflag=fullblock oflag=direct';
+const UP_AND_READ = `${DMLOGCTL} up m >&2 && dd if=/dev/mapper/m bs=4k skip=3 count=1 iflag=direct`;
+
+/** Every node but `starting` has the mirror up. */
+async function boot(machines: number): Promise<{ cluster: Cluster; writing: Rig; starting: Rig }> {
   const shared = (size: string) => disk(size, { shared: true });
   const disks = { a: shared('4M'), b: shared('4M'), c: shared('1M'), log: shared('1M') };
-  const cluster = await bootCluster(lab(), { machines: 2, disks });
-  const nodeOf = (id: number) => Rig.ofNode(cluster.node(id).machine, disks, ['a', 'b', 'log'], '');
-  const [writing, starting] = await Promise.all([nodeOf(1), nodeOf(2)]);
+  const cluster = await bootCluster(lab(), { machines, disks, modules: ['dm-flakey'] });
+  const [writing, starting, ...others] = (await Promise.all(
+    cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b', 'log'], '')),
+  )) as [Rig, Rig, ...Rig[]];
+  await starting.declare(DECLARATION);
+  for (const node of [writing, ...others]) {
+    await node.declare(DECLARATION);
+    await node.ctl('up m');
+    await expect.poll(() => node.isWhole(), SLOW).toBe(true);
+  }
+  return { cluster, writing, starting };
+}
+
+it('`up` does not hand out a bare table with a dropped leg, whose RESUME has found no daemon', async () => {
+  const { cluster, writing, starting } = await boot(2);
   const run = (command: string, input = '') =>
     starting.machine.run(command, { input, timeoutMs: SLOW.timeout });
-  for (const node of [writing, starting]) await node.declare(DECLARATION);
-  await writing.ctl('up m');
-  await expect.poll(() => writing.isWhole(), SLOW).toBe(true);
 
   await run(
     'cd /run; mkfifo loaded resume resumed; mkdir -p bin; cat >bin/dmsetup; chmod +x bin/dmsetup',
     PAUSING_DMSETUP,
   );
-  const read = run(
-    `PATH=/run/bin:$PATH ${DMLOGCTL} up m >&2 && dd if=/dev/mapper/m bs=4k skip=3 count=1 iflag=direct`,
-  );
+  const read = run(`PATH=/run/bin:$PATH ${UP_AND_READ}`);
   await run('cat /run/loaded');
   await writing.kill('a');
-  await writing.machine.run('yes | dd of=/dev/mapper/m bs=4k seek=3 count=1 iflag=fullblock oflag=direct');
+  await writing.machine.run(WRITE);
   await starting.singled.stop('SIGKILL');
   await run('rm -r /run/dmlog/state; echo >/run/resume; cat /run/resumed');
   starting.singled = await startClusterd(starting.machine);
+
+  expect((await read).stdout.slice(0, 2)).toBe('y\n');
+  await cluster.powerCut();
+});
+
+it('`up` waits for a writing node without a daemon, under which a leg has lost its cache', async () => {
+  const { cluster, writing, starting } = await boot(3);
+  await writing.singled.set({ lazyClearMs: 3_600_000 });
+  await writing.dropWrites('a');
+  await writing.machine.run(WRITE);
+  await writing.singled.stop('SIGKILL');
+  // The leg works for the other node, as a disk does that was plugged again.
+  await writing.fail('a');
+
+  const read = starting.machine.run(UP_AND_READ, { timeoutMs: SLOW.timeout });
+  await starting.singled.process.waitFor('have checked their legs', SLOW.timeout);
+  // The third node answers within milliseconds.
+  await Promise.race([read, sleep(3000)]);
+  writing.singled = await startClusterd(writing.machine);
 
   expect((await read).stdout.slice(0, 2)).toBe('y\n');
   await cluster.powerCut();
