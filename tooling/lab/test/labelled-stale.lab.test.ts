@@ -139,7 +139,8 @@ it('a read survives the first leg of a rebuild that waits for the fencing of a n
   await second.ctl('import m');
   await second.ctl('wait m');
   await first.fail('c');
-  await first.machine.run([0, 2, 4, 6, 8].map(writeAt).join(' && '), { timeoutMs: SLOW.timeout });
+  // Before the limit holds them, the nodes copy up to five regions: two each, and the one that they read.
+  await first.machine.run([0, 1, 2, 3, 4, 5, 6, 7, 8].map(writeAt).join(' && '), { timeoutMs: SLOW.timeout });
   await expect.poll(legs, SLOW).toEqual(['complete', 'complete', 'missing']);
   await first.heal('c');
   await expect.poll(legs, SLOW).toEqual(['complete', 'complete', 'copying']);
