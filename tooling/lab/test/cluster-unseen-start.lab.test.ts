@@ -42,6 +42,14 @@ async function boot(machines: number): Promise<{ cluster: Cluster; writing: Rig;
   return { cluster, writing, starting };
 }
 
+/** Leg `a` loses an unflushed write, and fails unnoticed. It works for the other nodes. */
+async function loseWrite(node: Rig): Promise<void> {
+  await node.singled.set({ lazyClearMs: 3_600_000 });
+  await node.dropWrites('a');
+  await node.machine.run(WRITE);
+  await node.fail('a');
+}
+
 it('`up` does not hand out a bare table with a dropped leg, whose RESUME has found no daemon', async () => {
   const { cluster, writing, starting } = await boot(2);
   const run = (command: string, input = '') =>
@@ -63,14 +71,20 @@ it('`up` does not hand out a bare table with a dropped leg, whose RESUME has fou
   await cluster.powerCut();
 });
 
+it('`up` has an idle node test the leg that has failed under it, with a write in its cache', async () => {
+  const { cluster, writing, starting } = await boot(2);
+  await loseWrite(writing);
+
+  const { stdout } = await starting.machine.run(UP_AND_READ, { timeoutMs: SLOW.timeout });
+
+  expect(stdout.slice(0, 2)).toBe('y\n');
+  await cluster.powerCut();
+});
+
 it('`up` waits for a writing node without a daemon, under which a leg has lost its cache', async () => {
   const { cluster, writing, starting } = await boot(3);
-  await writing.singled.set({ lazyClearMs: 3_600_000 });
-  await writing.dropWrites('a');
-  await writing.machine.run(WRITE);
+  await loseWrite(writing);
   await writing.singled.stop('SIGKILL');
-  // The leg works for the other node, as a disk does that was plugged again.
-  await writing.fail('a');
 
   const read = starting.machine.run(UP_AND_READ, { timeoutMs: SLOW.timeout });
   await starting.singled.process.waitFor('have checked their legs', SLOW.timeout);

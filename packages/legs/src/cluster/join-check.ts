@@ -1,6 +1,6 @@
 /**
- * A disk that was pulled and plugged again has lost its cache, and looks healthy to a node that starts the mirror.
- * Only the nodes with a live table can tell, so they check their legs for each joining node. Pure.
+ * A disk that has lost its cache can look healthy to a node that starts the mirror, as after it was plugged again.
+ * Only the nodes with a live table can tell, so they test their legs for each joining node. Pure.
  */
 
 import type { Report } from '../failover/reports.js';

@@ -453,9 +453,8 @@ export class LegFollower {
   }
 
   async #checkForJoins(table: SeenTable, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
-    const { report } = this;
-    if (pulledOf(table).some((id) => !report.failed.includes(id))) await this.#diagnose(table, legs);
-    report.checkedFor = checkedJoins(report, reports, true);
+    await this.#diagnose(table, legs);
+    this.report.checkedFor = checkedJoins(this.report, reports, true);
   }
 
   /** Reports the legs that have lost writes under a table that another program is suspending. */
