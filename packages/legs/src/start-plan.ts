@@ -12,7 +12,7 @@ import {
 import { describes } from './failover/record.js';
 import { staleReason } from './messages.js';
 
-type StaleFirst = Required<Omit<ImageDoubt, 'awaitsLog'>>;
+type StaleFirst = Required<Omit<ImageDoubt, 'awaitsLog' | 'isOfStaleLegs'>>;
 
 export type StartPlan =
   | { readonly kind: 'refuse'; readonly doubt: StaleFirst }

@@ -26,6 +26,8 @@ export interface ImageDoubt {
   readonly rightFirst?: number | null;
   /** The mirror is in use, and only a log that cannot be read knows the legs. RESUME waits, and the daemon reads again. */
   readonly awaitsLog?: true;
+  /** With `copies`: only stale legs contradict the image. All regions are copied, and the complete legs stay so. */
+  readonly isOfStaleLegs?: true;
   /** With `rightFirst`: all legs of the table but the first have all data. */
   readonly areOthersComplete?: boolean;
   /** Present if the record calls the first leg stale: its complete legs that the table lacks. */

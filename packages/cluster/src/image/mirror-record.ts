@@ -81,7 +81,7 @@ export class MirrorRecord {
     if (subject?.unwritten !== undefined) clean.or(subject.unwritten);
     const belief = {
       isOld: isDefault && clean.count > 0,
-      isBelieved: isDefault && reason === null,
+      isBelieved: isDefault && (reason === null || subject?.doubt?.isOfStaleLegs === true),
       isWhole: clean.count === clean.regionCount,
     };
     this.#subject = { of: subject, belief };

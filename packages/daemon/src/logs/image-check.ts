@@ -55,8 +55,11 @@ export async function checkImage(
     return { ...subject, doubt: doubtStaleFirst(devices, order, readImageRecord(image)) };
   // A single leg cannot be compared with anything.
   if (devices.length === 1 && verdict.kind === 'unsure') return subject;
-  if (verdict.kind === 'same')
-    return { ...subject, doubt: await doubtIdentities(image, parameters, found, legs) };
+  if (verdict.kind === 'same') {
+    const doubt = await doubtIdentities(image, parameters, found, legs);
+    const isOfStaleLegs = doubt?.copies === true && (await areCompleteEqual(image, parameters, found, legs));
+    return { ...subject, doubt: isOfStaleLegs ? { ...doubt, isOfStaleLegs } : doubt };
+  }
   if (verdict.kind === 'other' && !verdict.isFirstLeg) return subject;
   const held = (await legs.compare?.(found, placesToCompare(image, parameters))) ?? 'unknown';
   onCompared(held);
@@ -116,6 +119,19 @@ async function doubtIdentities(
   if (held !== 'first-empty') return null;
   // The first write of a new mirror may have reached the other legs only.
   return wasCopied && (await legs.compare(real, clean)) === held ? doubtOf(held, real) : null;
+}
+
+/** Whether the table has several legs that the record calls complete, and a comparison finds those equal. */
+async function areCompleteEqual(
+  image: Uint8Array,
+  parameters: LogParameters,
+  found: readonly SurveyedLeg[],
+  legs: Legs,
+): Promise<boolean> {
+  const identities = (readImageRecord(image)?.devices ?? []).filter(isComplete).map((leg) => leg.identity);
+  const complete = found.filter((leg) => leg.isStandIn !== true && identities.includes(leg.identity));
+  if (complete.length < 2) return false;
+  return (await legs.compare?.(complete, placesToCompare(image, parameters))) === 'equal';
 }
 
 /** The head of the mirror, and places all over it in regions that the image calls clean. */

@@ -237,7 +237,8 @@ export class LocalResync {
 
   /** The image's record, unless a leg that it calls complete may lack acknowledged data. */
   #trustedRecord(disk: DiskLog, { doubt, renewal }: ImageSubject): ImageRecord | null {
-    const record = doubt === null && renewal === undefined ? readImageRecord(disk.image) : null;
+    const isOfLegs = (doubt === null || doubt.isOfStaleLegs === true) && renewal === undefined;
+    const record = isOfLegs ? readImageRecord(disk.image) : null;
     const others = this.#init.otherTables();
     // With `sync` a new device may have a log of other data.
     if (disk.parameters.syncMode !== 'default' && others.length === 0) return null;
