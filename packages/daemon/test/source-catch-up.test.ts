@@ -6,6 +6,7 @@ import { Leg, PAGES } from './helpers/paged-legs.js';
 
 const { IN_SYNC, POSTSUSPEND, RESUME } = RequestType;
 const BOTH = ['8:1', '8:2'];
+const NEXT = {};
 
 /** Two sources with a page for each region. Regions 0 and 1 are in sync, and the kernel waits for region 2. */
 class Table {
@@ -52,26 +53,37 @@ it('gives the other sources each region that the kernel may have written to the 
   const table = new Table();
   for (const region of [1, 5, PAGES]) expect(table.ask(IN_SYNC, region)).toBe(false);
   await table.suspend();
-  expect([table.second.pages, table.catchUp.completeLegs]).toEqual(['22122122', BOTH]);
+  expect([table.second.pages, table.catchUp.claimLegs(NEXT)]).toEqual(['22122122', BOTH]);
   table.isInDoubt = true;
-  expect(table.catchUp.completeLegs).toEqual([]);
+  expect(table.catchUp.claimLegs(NEXT)).toEqual([]);
 });
 
 it('copies those regions again after the same table was resumed', async () => {
   const table = new Table();
   await table.suspend();
   table.ask(RESUME);
-  expect(table.catchUp.completeLegs).toEqual([]);
+  expect(table.catchUp.claimLegs(NEXT)).toEqual([]);
   table.log.state = 'live';
   table.first.data.fill(3);
   await table.suspend();
-  expect([table.second.pages, table.catchUp.completeLegs]).toEqual(['22322222', BOTH]);
+  expect([table.second.pages, table.catchUp.claimLegs(NEXT)]).toEqual(['22322222', BOTH]);
+});
+
+it('vouches for the legs only to the table that follows', async () => {
+  const table = new Table();
+  await table.suspend();
+  const later = {};
+  expect([NEXT, later, NEXT].map((next) => table.catchUp.claimLegs(next))).toEqual([BOTH, [], BOTH]);
+  table.ask(RESUME);
+  table.log.state = 'live';
+  await table.suspend();
+  expect(table.catchUp.claimLegs(later)).toEqual(BOTH);
 });
 
 it('writes no leg that is on record as complete', async () => {
   const table = new Table(false);
   await table.suspend();
-  expect([table.second.pages, table.catchUp.completeLegs]).toEqual(['22222222', []]);
+  expect([table.second.pages, table.catchUp.claimLegs(NEXT)]).toEqual(['22222222', []]);
 });
 
 it.each<[string, (table: Table) => unknown]>([
@@ -83,5 +95,5 @@ it.each<[string, (table: Table) => unknown]>([
   const table = new Table();
   fault(table);
   await table.suspend();
-  expect(table.catchUp.completeLegs).toEqual([]);
+  expect(table.catchUp.claimLegs(NEXT)).toEqual([]);
 });

@@ -681,4 +681,6 @@ export const STORY_SEEDS = [
   13_011_001_364,
   // A held table cannot compare a region of a stale leg, and writes it. That leg works again by then.
   11_101_000_739, 11_601_000_446,
+  // A rebuild's sources have caught up, and the log of an older table is left over. Then the first leg dies.
+  11_809_000_092,
 ];

@@ -338,8 +338,8 @@ export class ServedLog implements Served, IoTable {
     return this.#mirrorLegs.survivors?.outcome ?? null;
   }
 
-  get caughtUpLegs(): readonly string[] {
-    return this.#resync?.catchUp?.completeLegs ?? [];
+  claimCaughtUpLegs(next: object): readonly string[] {
+    return this.#resync?.catchUp?.claimLegs(next) ?? [];
   }
 
   get hasLostWrites(): boolean {

@@ -251,8 +251,8 @@ export interface Served {
    * the record names each leg that has failed. Absent or null: there was no check.
    */
   readonly endCheck?: 'sure' | 'unsure' | null;
-  /** See `SourceCatchUp.completeLegs`. */
-  readonly caughtUpLegs?: readonly string[];
+  /** See `SourceCatchUp.claimLegs`. */
+  claimCaughtUpLegs?(next: object): readonly string[];
   /** This bare table had the wrong leg first, and the kernel has held its writes for the next one. */
   readonly hasHeldWrites?: boolean;
   /** The table was refused, but lacks `handle_errors`. Its kernel has written regions that the image calls clean. */

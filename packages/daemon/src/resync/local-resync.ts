@@ -145,6 +145,8 @@ export class LocalResync {
     if (this.#log.state !== 'constructed') return 'now';
     // The suspend of the previous table may have been lost. Its copies must end before this table is written.
     if (otherTables().some(({ copier }) => copier?.stopFor(seq, port, effects))) return 'later';
+    // Also if this table makes no use of them, so that no later table does.
+    this.#claimCaughtUpLegs();
     if (mirror.memory !== null && this.#isWanted) this.copier.plan(FROM_FIRST_LEG);
     return 'now';
   }
@@ -242,13 +244,20 @@ export class LocalResync {
     const others = this.#init.otherTables();
     // With `sync` a new device may have a log of other data.
     if (disk.parameters.syncMode !== 'default' && others.length === 0) return null;
-    const caughtUp = others.length === 1 ? (others[0]?.caughtUpLegs ?? []) : [];
+    const caughtUp = this.#claimCaughtUpLegs();
     if (record !== null && caughtUp.length > 0) return withComplete(record, caughtUp);
     if (record?.hasSurvivors === true) return { ...record, tracksLegs: true };
     if (this.wasBegun || this.#init.mirror.facts.former.isOnRecord === true) return record;
     // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
     // like a power cut: it takes from each leg only what no fsync has covered.
     return others.some(hasMetFailure) ? null : record;
+  }
+
+  /** Logs of older tables may be left, because the kernel does not repeat a DTR. */
+  #claimCaughtUpLegs(): readonly string[] {
+    const others = this.#init.otherTables();
+    const legs = others.flatMap((other) => other.claimCaughtUpLegs?.(this) ?? []);
+    return others.every(({ log }) => log.state === 'suspended') ? legs : [];
   }
 
   /** The image's record, if a comparison shows that its complete legs are still equal. Pulled ones become stale. */

@@ -36,6 +36,7 @@ export class SourceCatchUp {
   readonly #regions: Set<number>;
   /** A promise: the copies or the check are under way. */
   #state: 'unrecorded' | 'tracking' | Promise<void> | 'complete' | 'failed' = 'unrecorded';
+  #next: object | null = null;
 
   constructor(init: SourceCatchUpInit) {
     this.#init = init;
@@ -46,10 +47,15 @@ export class SourceCatchUp {
     return typeof this.#state !== 'string';
   }
 
-  /** `major:minor` of the legs that have all acknowledged data, whatever the record says. */
-  get completeLegs(): readonly string[] {
+  /**
+   * `major:minor` of the legs that have all acknowledged data, whatever the record says. Only the first table that
+   * asks gets them: it may write one leg, and a lost DTR lets this log outlive it.
+   */
+  claimLegs(next: object): readonly string[] {
     const { log, sources, isInDoubt } = this.#init;
-    const areComplete = this.#state === 'complete' && log.state === 'suspended' && !isInDoubt();
+    this.#next ??= next;
+    const isCurrent = this.#next === next && log.state === 'suspended';
+    const areComplete = isCurrent && this.#state === 'complete' && !isInDoubt();
     return areComplete ? sources.map(({ deviceNumber }) => deviceNumber) : [];
   }
 
@@ -64,6 +70,7 @@ export class SourceCatchUp {
     const { type, seq } = view;
     if (type === RequestType.IN_SYNC) this.#track(view.region(0));
     if (type !== RequestType.POSTSUSPEND && type !== RequestType.RESUME) return false;
+    if (type === RequestType.RESUME) this.#next = null;
     if (type === RequestType.RESUME && this.#state === 'complete') this.#state = 'tracking';
     if (type === RequestType.POSTSUSPEND && this.#state === 'tracking' && log.state === 'live')
       this.#state = this.#catchUp()
