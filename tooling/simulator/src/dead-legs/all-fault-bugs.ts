@@ -45,6 +45,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
     name: 'all faults: the drop of one of three bare legs leaves only the first complete',
     seed: 9_002_002,
+    variation: 27,
     on: LOCAL,
     file: 'packages/daemon/src/local-failover/survivor-check.ts',
     find: ' || outlivesFailure',
@@ -53,6 +54,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
     name: 'all faults: the kernel copies for a table whose failure was lost with the state',
     seed: 9_005_127,
+    variation: 52,
     on: LOCAL,
     file: 'packages/daemon/src/logs/served-log.ts',
     find: '&& this.#awaitsReload',
@@ -110,6 +112,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
     name: 'all faults: a sync count overtakes the event of a failed fsync',
     seed: 9_440_054,
+    variation: 1,
     on: LOCAL,
     file: 'packages/daemon/src/leg-health/count-guard.ts',
     find: 'await this.#checkAgain(first)',
@@ -158,6 +161,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     ...RECONNECTED_CORE_WORK,
     name: 'all faults: a core log without its state offers a region with a held write',
     seed: 13_170_088,
+    variation: 56,
     on: 'dead log and dead legs',
     given: [SHOWN_DURING_SWAP, EARLY_HAND_OVER, UNREPAIRED_FIRST_LEG, READS_WITHOUT_STATE],
   },
@@ -171,6 +175,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
     name: 'all faults: a suspend whose start was missed waits for a held resync',
     seed: 12_518_021,
+    variation: 21,
     on: 'all faults and shared labels',
     file: 'packages/cluster/src/node/kernel-view.ts',
     find: 'mayHaveStopped',
@@ -275,6 +280,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     ...STALE_SHARED_LEGS_LAST,
     name: 'a cluster puts the target of a rebuild last',
     seed: 8_110_510_002,
+    variation: 20,
     on: 'all faults and shared dead legs',
   },
   {
@@ -304,6 +310,7 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
   {
     name: 'the sources of a bare mirror are not compared',
     seed: 9_409_510_556,
+    variation: 10,
     on: 'all faults and dead legs',
     file: 'packages/daemon/src/resync/local-resync.ts',
     find: 'isTrusted && !disk.hasLostState ?',

@@ -103,6 +103,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: let the kernel write one leg while a second source is recorded as complete',
     seed: 1_000_337,
+    variation: 11,
     file: 'packages/daemon/src/resync/local-resync.ts',
     on: 'dead legs',
     needs: ({ legCount }) => legCount === 3,
@@ -113,6 +114,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: read a second source directly after it was recorded as stale',
     seed: 1_991_566,
+    variation: 94,
     file: 'packages/daemon/src/resync/local-resync.ts',
     on: 'dead legs',
     needs: ({ legCount }) => legCount === 3,
@@ -147,6 +149,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: make a leg stale by a power cut',
     seed: 1_000_003,
+    variation: 25,
     file: 'packages/daemon/src/resync/local-resync.ts',
     on: 'dead legs',
     find: '&& others.length === 0) return null;',
@@ -155,6 +158,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: begin with the stale leg first after a boot',
     seed: 1_000_031,
+    variation: 1,
     file: 'packages/daemon/src/logs/image-check.ts',
     on: 'dead legs',
     find: 'order !== null && order.order?.[0] !== 0',
@@ -164,6 +168,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: take a dead leg's return for a new leg's",
     seed: 1_000_001,
+    variation: 2,
     file: 'packages/log/src/image-subject.ts',
     on: 'dead legs',
     find: 'if (legs.length > record.legs.length)',
@@ -196,6 +201,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: stay out of the group after a restart during a halt',
     seed: 3_000_051,
+    variation: 4,
     given: [UNWOKEN_KERNELS, NEVER_TENTATIVE, ...KERNEL_COPIES, UNHELD_IMAGE],
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
@@ -214,6 +220,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
+    variation: 61,
     given: [
       EARLY_NOT_IN_SYNC,
       EARLY_COUNT,

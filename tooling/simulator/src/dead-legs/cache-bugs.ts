@@ -42,6 +42,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     ...DEGRADED,
     name: 'caches: end a bare table without a check',
     seed: 1_401_123,
+    variation: 41,
     given: [...FAILING_STAND_IN, ...UNRECORDED_SURVIVORS, ONE_PAGE_TEST],
   },
   {
@@ -127,6 +128,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     name: 'caches: test the legs while another node still writes',
     on: 'shared dead legs',
     seed: 3_402_080,
+    variation: 52,
   },
   {
     ...change('daemon/src/hot-extents/local-writes.ts', 'loseHotLetters()', 'giveUp()'),

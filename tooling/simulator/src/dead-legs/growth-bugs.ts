@@ -11,6 +11,7 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     ...GROWING,
     name: 'growth: a halted node that was away keeps its length',
     seed: 3_420_006,
+    variation: 3,
     file: 'packages/daemon/src/cluster/legs/growth.ts',
     find: 'if (length.isInDoubt && state.isHalted) this.#followRecord(sectors);',
     replace: '',

@@ -62,6 +62,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   {
     name: 'hot extents: hot during a rebuild',
     seed: 5_000_125,
+    variation: 8,
     file: HOT_PATH,
     on: ALONE,
     needs: ({ resyncRateMax, regionCount, faults, load }) =>

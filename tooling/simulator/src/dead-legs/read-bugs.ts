@@ -32,6 +32,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: lose a leg after the acknowledgement (cluster)',
     seed: 3_000_100,
+    variation: 2,
     file: READ_PATH,
     on: 'shared dead legs',
     needs: (world) => isWritten(world) && world.commandMsMax >= 200,
@@ -71,6 +72,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: "read path: overlook a dead daemon's command",
     seed: 1_002_373,
+    variation: 159,
     given: [SHOWN_DURING_SWAP, ...FAILING_STAND_IN, WITHOUT_WAIT, ...UNCHECKED_ENDS],
     file: READ_PATH,
     on: 'dead legs',

@@ -107,6 +107,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...LONE_WITHOUT_LOG,
     name: 'a lone leg is written though its log has failed',
     seed: 7_807_530_058,
+    variation: 13,
     given: [ANY_WRITTEN, ...FAILING_STAND_IN],
     on: 'labels',
   },
@@ -127,6 +128,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...REFUSED_RECONNECT,
     name: 'a table in use is refused like a start',
     seed: 8_540_141,
+    variation: 87,
     on: 'shared labels',
   },
   {
@@ -139,6 +141,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a snapshot lacks the written regions',
     seed: 8_641_065,
+    variation: 15,
     on: 'shared labels',
     file: 'packages/cluster/src/membership/agreement.ts',
     find: 'takesWritten: true',
@@ -171,6 +174,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'one failed read of the log makes all regions written',
     seed: 8_530_013,
+    variation: 71,
     on: 'shared labels',
     file: 'packages/cluster/src/image/image-writer.ts',
     find: 'COMPARE_RETRIES = 8',
@@ -208,6 +212,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a pulled leg hides the others from a writer that is being removed',
     seed: 8_681_638,
+    variation: 64,
     given: [
       ...KERNEL_COPIES,
       WITHOUT_PROOF,
@@ -225,6 +230,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...WITHOUT_PROOF,
     name: 'a stale leg founds the log beside a waiting node',
     seed: 8_720_386,
+    variation: 15,
     given: [ANY_WRITTEN, ...KERNEL_COPIES, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
     on: 'shared labels',
   },
@@ -253,6 +259,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
+    variation: 177,
     given: [
       UNCONFIRMED_DROPS,
       EARLY_TESTS,
@@ -271,6 +278,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'members doubt regions that the image calls clean',
     seed: 8_750_196,
+    variation: 2,
     on: 'shared labels',
     file: 'packages/cluster/src/membership/hello-round.ts',
     find: '!canAll',
@@ -374,6 +382,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'stale legs may be the only members',
     seed: 7_700_448,
+    variation: 129,
     given: [
       ...STALE_LEGS_LAST,
       UNCOPIED_HELD_READS,
@@ -451,6 +460,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a new leg meets the clean bits of before',
     seed: 7_804_115,
+    variation: 117,
     given: [...STALE_LEGS_LAST, WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, TRUSTED_EVENT],
     on: 'labels',
     file: `${LABELS}/load-session.ts`,
@@ -492,6 +502,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a held table that has reconnected reads a stale leg',
     seed: 7_601_500,
+    variation: 32,
     on: 'labels',
     given: [WITHOUT_STALE_COPY, ...UNCHECKED_ENDS],
     file: 'packages/daemon/src/logs/held-table-queries.ts',
@@ -529,6 +540,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up fails if the daemon makes the mirror meanwhile',
     seed: 8_819_569,
+    variation: 43,
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'isPlain ? await remadeLine(name, environment) : null',
@@ -538,6 +550,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a node without its state reads a changing epoch only once',
     seed: 8_607_902,
+    variation: 129,
     on: 'shared labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'attempt === PROOF_ATTEMPTS',
@@ -728,6 +741,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...WITHOUT_FENCED_LABELS,
     name: 'two nodes write the labels before one is fenced',
     seed: 8_660_137,
+    variation: 4,
     given: [UNCONFIRMED_DROPS, UNHELD_IMAGE],
     on: 'shared labels',
   },
@@ -735,6 +749,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...DISTRUSTS_UNUSED,
     name: 'a first leg that dies at the start leaves only one of the others complete',
     seed: 7_691_129,
+    variation: 39,
     on: 'labels',
     given: [...STALE_LEGS_LAST, ONLY_CURRENT_SOURCES, REPAIRS_BY_COPY, ...UNCHECKED_ENDS],
   },

@@ -39,6 +39,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
   {
     name: 'copier: a read does not wait for its region',
     seed: 8_650_056,
+    variation: 54,
     on: 'shared labels',
     file: PLAN,
     find: 'complete.length > 1 &&',
@@ -64,6 +65,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
   {
     name: 'copier: a given-up region is read before the stale legs have it',
     seed: 8_650_037,
+    variation: 11,
     on: 'shared labels',
     file: COPIER,
     find: '!claims.isCopied(region) ?',
@@ -73,6 +75,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
   {
     name: 'copier: two nodes copy one given-up region',
     seed: 8_650_203,
+    variation: 16,
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/resync/copy-claims.ts',
     find: 'const { member, operational } = this.#init.replica;',
@@ -83,6 +86,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
   {
     name: 'copier: a block of a dead source is skipped',
     seed: 7_650_099,
+    variation: 39,
     on: 'labels',
     file: 'packages/block-device/src/lost-block.ts',
     find: 'for (const source of sources)',
@@ -92,6 +96,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     ...UNREPAIRED_FIRST_LEG,
     name: 'repair: a bad sector that only the probe of the first leg has met stays',
     seed: 11_436_318,
+    variation: 28,
     on: 'all faults and labels',
   },
 ];

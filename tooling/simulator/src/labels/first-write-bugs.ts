@@ -13,6 +13,7 @@ export const FIRST_WRITE_BUGS: readonly Mutation[] = [
     ...change('cluster/src/image/image-writer.ts', 'this.isAheadOfLeg ?', 'false ?'),
     name: "first write: a cluster's writer lets it pass",
     seed: 108_500_002,
+    variation: 2,
     on: 'shared labels',
   },
   {
@@ -25,12 +26,14 @@ export const FIRST_WRITE_BUGS: readonly Mutation[] = [
     ...change('cluster/src/node/kernel-requests.ts', ' || this.#isImageAheadOfLeg', ''),
     name: 'first write: it passes in a region that its node holds',
     seed: 3_012_500_061,
+    variation: 62,
     on: 'all faults and shared labels',
   },
   {
     ...change('cluster/src/node/io-completions.ts', 'found !== null && subject === null', 'false'),
     name: 'first write: a reconnect after a forced start takes all regions for written',
     seed: 2_912_500_025,
+    variation: 119,
     on: 'all faults and shared labels',
   },
   {

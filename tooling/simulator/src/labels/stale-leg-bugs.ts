@@ -17,12 +17,14 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...UNCONFIRMED_DROPS,
     name: 'stale leg: a writer settles an epoch that no other node knows',
     seed: 8_570_027,
+    variation: 18,
     on: 'shared labels',
   },
   {
     ...UNPROVEN_RETURNS,
     name: 'stale leg: a node that was out of the group needs no witness',
     seed: 8_575_042,
+    variation: 4,
     on: 'shared labels',
   },
   {
@@ -74,12 +76,14 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...UNTESTED_SOURCES,
     name: 'read order: a cluster ignores it for a region that it cannot copy',
     seed: 8_580_027,
+    variation: 6,
     on: 'shared labels',
   },
   {
     ...UNDRAINED_LEGS,
     name: 'read order: a source is tested before the earlier I/O has ended',
     seed: 8_585_026,
+    variation: 9,
     on: 'shared labels',
   },
   {
@@ -110,6 +114,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...READS_THROUGH_REBUILD[0],
     name: 'uncopied write: local reads enter the mirror after a failure',
     seed: 207_510_253,
+    variation: 2,
     given: READS_THROUGH_REBUILD[1],
     on: 'labels',
   },
@@ -147,6 +152,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     ...change('daemon/src/cluster/resync/shared-copier.ts', 'this.#rebuildThatMisses(query.region)', 'null'),
     name: 'uncopied write: a cluster lets it pass beside reads',
     seed: 208_510_020,
+    variation: 7,
     on: 'shared labels',
   },
   {
@@ -174,6 +180,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
     name: 'uncopied write: it passes before the suspend has blocked reads',
     seed: 512_511_074,
+    variation: 26,
     on: 'all faults and shared labels',
     file: 'packages/daemon/src/resync/uncopied-writes.ts',
     find: '(this.#takesReads && !wasIdle)',
@@ -182,6 +189,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
     name: 'read order: a ring change keeps reads on a dead first leg',
     seed: 508_585_715,
+    variation: 35,
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
     find: 'this.lastPlan = this.copyPlan',
@@ -231,6 +239,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
   {
     name: 'stale leg: legs change while a node resumes without its daemon',
     seed: 108_590_093,
+    variation: 56,
     on: 'shared labels',
     file: 'packages/legs/src/failover/situation.ts',
     find: ' ?? now.unknownNodes?.[0]',
