@@ -26,7 +26,8 @@ interface Gated {
 const byHand = ({ daemon }: Kernel, node: number): unknown =>
   operatorMethods(daemon.operable as DaemonAdmin, () => daemon.status())['fenced']?.({ node });
 
-describe.each(KINDS)('%s', (_kind, of, text) => {
+describe.each(KINDS)('%s', (kind, of, text) => {
+  const hasImage = kind === 'clustered-disk';
   const work = async (kernel: Kernel) => values(await ask(kernel, of, RequestType.GET_RESYNC_WORK));
   const waitsFor = (kernel: Kernel, nodes: string) =>
     becomes(async () => clusterOf(kernel, of).unfenced?.join(), nodes);
@@ -78,10 +79,14 @@ describe.each(KINDS)('%s', (_kind, of, text) => {
     const resumed = expectOk(founder, of, RequestType.RESUME);
     await becomes(async () => clusterOf(founder, of).phase, 'introducing');
     machines.nodes.network.partition([[1, 2], [3]]);
-    await resumed;
-    expect(clusterOf(founder, of).unfenced).toEqual([3]);
-    expect(await work(founder)).toEqual([0, 0]);
+    await waitsFor(founder, '3');
+    // The lost node may be writing the image, and a start has to write it too.
+    if (!hasImage) {
+      await resumed;
+      expect(await work(founder)).toEqual([0, 0]);
+    }
     byHand(founder, 3);
+    await resumed;
     await becomes(async () => (await work(founder))[0], 1);
   });
 
@@ -147,6 +152,22 @@ describe.each(KINDS)('%s', (_kind, of, text) => {
     expect(errnoOf(await replyTo(kernel, flush))).toBe(0);
   });
 
+  it(`${hasImage ? 'holds' : 'answers'} new marks while the lost node is the unfenced writer`, async () => {
+    const machines = new Machines([1, 2, 3]);
+    machines.config = { cluster: { reload: 'off', fencing: 'manual' } };
+    await machines.sync(of, text);
+    machines.nodes.network.partition([[1], [2, 3]]);
+    const kernel = machines.kernel(3);
+    await waitsFor(kernel, '1');
+    await expectOk(kernel, of, RequestType.MARK_REGION, 7);
+    const flush = kernel.send(of, RequestType.FLUSH, u64s([]));
+    if (hasImage) {
+      expect(await kernel.settled(flush)).toBeNull();
+      byHand(kernel, 1);
+    }
+    expect(errnoOf(await replyTo(kernel, flush))).toBe(0);
+  });
+
   it('without fencing names the risk, recovers at once, and doubts again when the node thaws', async () => {
     const machines = await loseThird('off');
     const first = machines.kernel(1);
@@ -175,54 +196,58 @@ it.each([
   expect(losses.open).toMatchObject([{ nodeId: 3 }]);
 });
 
-it('in a labelled mirror no mark is answered until a lost writer is back, and its write has ended', () => {
-  const nodes = new Map<number, { presence: Presence }>();
-  const [lost, other] = [1, 2].map(() => {
-    const controls = new ReplicaControls();
-    const member = { ring: { seq: 8 }, ringNodes: [2, 3] };
-    const parameters = { labelled: true };
-    const replica = {
-      controls,
-      member,
-      parameters,
-      operational: true,
-      state: { nodes },
-    } as unknown as Replica;
-    const host = { uuid: 'm', replica, wake() {}, hurryReload() {} };
-    const logger = pino({ level: 'silent' });
-    return {
-      controls,
-      gate: new FenceGate({
-        host,
-        losses: new Losses(),
-        kept: null,
-        listNodes: null,
-        logger,
-        onLoss() {},
-        onClose() {},
-      }),
+it.each([true, false])(
+  'holds marks until a lost writer is back, and its write has ended; labelled: %s',
+  (labelled) => {
+    const nodes = new Map<number, { presence: Presence }>();
+    const [lost, other] = [1, 2].map(() => {
+      const controls = new ReplicaControls();
+      const member = { ring: { seq: 8 }, ringNodes: [2, 3] };
+      const parameters = { labelled };
+      const replica = {
+        controls,
+        member,
+        parameters,
+        image: { hold() {}, lookAgain() {} },
+        operational: true,
+        state: { nodes },
+      } as unknown as Replica;
+      const host = { uuid: 'm', replica, wake() {}, hurryReload() {} };
+      const logger = pino({ level: 'silent' });
+      return {
+        controls,
+        gate: new FenceGate({
+          host,
+          losses: new Losses(),
+          kept: null,
+          listNodes: null,
+          logger,
+          onLoss() {},
+          onClose() {},
+        }),
+      };
+    }) as [Gated, Gated];
+    const holdsAfterNotes = (): boolean => {
+      for (const note of lost.controls.notes.take(false))
+        other.controls.notes.receive({ nodeId: 1, pid: 1 }, note);
+      other.gate.afterStep();
+      return other.controls.holdsMarks;
     };
-  }) as [Gated, Gated];
-  const holdsAfterNotes = (): boolean => {
-    for (const note of lost.controls.notes.take(false))
-      other.controls.notes.receive({ nodeId: 1, pid: 1 }, note);
-    other.gate.afterStep();
-    return other.controls.holdsMarks;
-  };
-  other.controls.onRing([1]);
-  expect(holdsAfterNotes()).toBe(true);
-  let endWrite = (): void => {};
-  lost.gate.beforeRing({
-    isWriting: true,
-    whenWritten: (run) => {
-      endWrite = run;
-    },
-  });
-  nodes.set(1, { presence: Presence.LIVE });
-  expect(holdsAfterNotes()).toBe(true);
-  endWrite();
-  expect(holdsAfterNotes()).toBe(false);
-});
+    other.controls.onRing([1]);
+    expect(holdsAfterNotes()).toBe(true);
+    let endWrite = (): void => {};
+    lost.gate.beforeRing({
+      isWriting: true,
+      whenWritten: (run) => {
+        endWrite = run;
+      },
+    });
+    nodes.set(1, { presence: Presence.LIVE });
+    expect(holdsAfterNotes()).toBe(true);
+    endWrite();
+    expect(holdsAfterNotes()).toBe(false);
+  },
+);
 
 it('a fence command gets node and time, and confirms by its exit code', async () => {
   const fenceCommand = join(scratchDirectory(), 'fence me');

@@ -35,8 +35,6 @@ const FORCED = {
 const OPEN = {
   'missed-write': 'Without failover, a returning kernel may read a leg that the others did not write.',
   'released-write': 'Without failover, a kernel writes one leg at a suspend, or below its hint.',
-  'late-image-write':
-    "A lost writer's last write can clean a region on the image for some seconds, also with fencing.",
   'log-fails-at-start':
     "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
   'old-founder': 'A table from before a replacement can found the log, and bring the old disk back.',

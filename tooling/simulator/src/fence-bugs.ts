@@ -18,4 +18,12 @@ export const FENCE_BUGS: readonly Mutation[] = [
     find: 'if (lost.length > 0) core.listener.lost?.(lost);',
     replace: '',
   },
+  {
+    name: 'fencing: the image is written beside a lost writer',
+    file: 'packages/daemon/src/cluster/fencing/gate.ts',
+    seed: 14_302_000_004,
+    on: 'fencing',
+    find: ' || this.#mayHaveLostWriter',
+    replace: '',
+  },
 ];

@@ -41,8 +41,8 @@ interface LateWriter {
  *   Until it is recovered, the legs may return older data.
  * - What is on the first leg is never lost. In the end the legs are equal and hold nothing old.
  *
- * With fencing no late write to a leg is excused, and none spares the machine. What is left is what no fence
- * prevents: the machine's own reads, and its writes to the image until the new writer has read that again.
+ * With fencing no late write is excused, and none spares the machine. What is left is what no fence prevents:
+ * the machine's own reads.
  */
 export class Outcasts {
   readonly #membersOf: (machine: Device) => readonly Member[];
@@ -258,12 +258,11 @@ export class Outcasts {
     const late = this.#lateIn(region);
     const until = this.#overwritten.get(region);
     const isUnseen = until !== undefined && (this.#machines()[0] as Device).nowMs < until;
-    if (isUnseen && excuse('late-image-write')) return true;
-    return late.length > 0 && !this.#areHeeded(late) && this.#excusesLateWrite();
+    return (isUnseen || (late.length > 0 && !this.#areHeeded(late))) && this.#excusesLateWrite();
   }
 
   #excusesLateWrite(): boolean {
-    return excuse(this.#isFenced ? 'late-image-write' : 'unfenced-write');
+    return !this.#isFenced && excuse('unfenced-write');
   }
 
   /** Late writers are back, and what they did is on the image. */

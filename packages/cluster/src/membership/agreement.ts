@@ -204,10 +204,11 @@ export class Agreement {
     const state = core.state as ReplicatedState;
     for (const nodeId of chosen)
       if (nodeId !== core.self.nodeId) core.commitTracker.acknowledge(nodeId, state.position);
+    const hasWriterStayed = chosen.has(state.writer) && !doubtful;
     const lost = enterRing(state, core.ring.id, core.ring.nodes, core.hellos.received, chosen);
     // A joiner may have become active without this state recording it.
     for (const { nodeId } of core.joiners.all) if (!core.ring.nodes.includes(nodeId)) lost.push(nodeId);
-    core.listener.lost?.(lost);
+    core.listener.lost?.(lost, hasWriterStayed);
     if (doubtful) state.doubtAll(bitmapOf(untouched, state.regionCount));
     const resumed = core.previous.former !== null || doubtful;
     if (overtaken) core.commitTracker.newHistory();

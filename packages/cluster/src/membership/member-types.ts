@@ -70,8 +70,11 @@ export interface MemberListener {
   bringAlong(state: ReplicatedState): Entry[];
   /** This member must not take part, for this reason. */
   refused(reason: string): void;
-  /** The ring continues without these nodes. They are presumed dead, but may be only cut off. */
-  lost?(nodeIds: readonly number[]): void;
+  /**
+   * The ring continues without these nodes. They are presumed dead, but may be only cut off.
+   * `hasWriterStayed`: none of them can be writing the image, because its writer is still here.
+   */
+  lost?(nodeIds: readonly number[], hasWriterStayed?: boolean): void;
   /** Why this donor refuses a joining node; null: it does not. */
   joinRefusal?(nodeId: number): string | null;
   /** @deprecated Use {@link joinRefusal}. */

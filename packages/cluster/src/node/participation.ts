@@ -169,7 +169,7 @@ export class Participation {
       },
       pendingClears: () => image?.pendingClears() ?? null,
       refused: (reason) => this.#refused(reason),
-      lost: (nodeIds) => controls.onRing(nodeIds),
+      lost: (nodeIds, hasWriterStayed) => controls.onRing(nodeIds, hasWriterStayed),
       joinRefusal: (nodeId) => controls.joinRefusal(nodeId),
     };
     const [geometry, { notes }] = [this.#geometry, controls];

@@ -10,9 +10,10 @@ export class ReplicaControls {
   readonly notes = new Notes();
   /**
    * Called when the state continues in a new ring, before anything is answered there, with the nodes that are
-   * presumed dead without proof. Must not call the replica.
+   * presumed dead without proof. `hasWriterStayed`: none of them can be writing the image. Must not call the
+   * replica.
    */
-  onRing: (lost: readonly number[]) => void = () => {};
+  onRing: (lost: readonly number[], hasWriterStayed?: boolean) => void = () => {};
   /** Called when the group refuses this node. Must not call the replica. */
   onRefused: () => void = () => {};
   /** While there is a reason here, this node's kernel gets no region to recover. */

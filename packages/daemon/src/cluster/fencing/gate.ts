@@ -40,13 +40,15 @@ interface FenceGateInit extends ClusterNodes {
 export class FenceGate {
   readonly #init: FenceGateInit;
   #open: readonly OpenLoss[] = [];
+  /** By node: the number of a loss in which it was not the image's writer. */
+  readonly #nonWriterLosses = new Map<number, number>();
   #receivedRevision = -1;
   #lossRevision = 0;
 
   constructor(init: FenceGateInit) {
     const { replica } = init.host;
     this.#init = init;
-    replica.controls.onRing = (lost) => this.#lose(lost);
+    replica.controls.onRing = (lost, hasWriterStayed) => this.#lose(lost, hasWriterStayed);
     this.#follow();
   }
 
@@ -71,6 +73,15 @@ export class FenceGate {
   /** The writer also changes epochs, and copies regions of used disks (rule: labels wait for fencing). */
   get #isLabelled(): boolean {
     return this.#init.host.replica.parameters.labelled === true;
+  }
+
+  /** A lost node may still write the image (rule: one writer per image). */
+  get #mayHaveLostWriter(): boolean {
+    return this.#init.host.replica.image !== null && this.#open.some((loss) => this.#mayBeWriter(loss));
+  }
+
+  #mayBeWriter({ nodeId, number }: OpenLoss): boolean {
+    return this.#nonWriterLosses.get(nodeId) !== number;
   }
 
   /** Call it after each step of the replica. Cheap while no node is lost. */
@@ -98,7 +109,7 @@ export class FenceGate {
 
   /** Call it before the replica learns of a ring. A node that was lost counts as back only after its write. */
   beforeRing(io: Pick<DeviceIo, 'isWriting' | 'whenWritten'>): void {
-    if (!io.isWriting || !this.#isLabelled) return;
+    if (!io.isWriting) return;
     const { notes } = this.#init.host.replica.controls;
     notes.publish(Topic.LATE_WRITE, { isUnderWay: true });
     io.whenWritten(() => notes.publish(Topic.LATE_WRITE, { isUnderWay: false }));
@@ -114,9 +125,13 @@ export class FenceGate {
     if (listNodes !== null) this.#lose(await findAbsentNodes(host, listNodes, logger));
   }
 
-  #lose(nodeIds: readonly number[]): void {
+  #lose(nodeIds: readonly number[], hasWriterStayed = false): void {
     const { host, losses } = this.#init;
-    for (const nodeId of nodeIds) losses.lose(nodeId, host.replica.member?.ring.seq ?? 0);
+    for (const nodeId of nodeIds) {
+      const wasWriter = losses.open.some((loss) => loss.nodeId === nodeId && this.#mayBeWriter(loss));
+      const number = losses.lose(nodeId, host.replica.member?.ring.seq ?? 0);
+      if (hasWriterStayed && !wasWriter) this.#nonWriterLosses.set(nodeId, number);
+    }
     this.#follow();
   }
 
@@ -139,7 +154,7 @@ export class FenceGate {
     else controls.recoveryHolds.delete(HOLD);
     // With `two_node` the lost node has quorum, too, and would mark regions that this node never learns of.
     const isAlone = (member?.ringNodes.length ?? 0) <= 1;
-    controls.holdsMarks = isHeld && (isAlone || this.#isLabelled);
+    controls.holdsMarks = isHeld && (isAlone || this.#isLabelled || this.#mayHaveLostWriter);
     image?.hold(controls.holdsMarks);
   }
 
@@ -156,7 +171,7 @@ export class FenceGate {
       if (before.some((loss) => loss.nodeId === nodeId && loss.number === number)) continue;
       logger.warn(
         { uuid, nodeId },
-        `node ${nodeId} is lost: no region is recovered until it is fenced or back. If it is switched off for certain: dmlogctl fenced ${nodeId}`,
+        `node ${nodeId} is lost: no region is recovered, and writes may wait, until it is fenced or back. If it is switched off for certain: dmlogctl fenced ${nodeId}`,
       );
       onLoss(nodeId);
     }

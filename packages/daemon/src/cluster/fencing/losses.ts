@@ -29,10 +29,12 @@ export class Losses {
     return this.list.flatMap(([nodeId, number, settled]) => (number > settled ? [{ nodeId, number }] : []));
   }
 
-  /** The number of a loss is that of its ring, unless corosync has begun to count anew. */
-  lose(nodeId: number, ringSeq: number): void {
+  /** Returns the number of the loss: that of its ring, unless corosync has begun to count anew. */
+  lose(nodeId: number, ringSeq: number): number {
     const [lost, settled] = this.#nodes.get(nodeId) ?? [0, 0];
-    this.merge([[nodeId, lost === ringSeq && settled < lost ? lost : Math.max(ringSeq, lost + 1), 0]]);
+    const number = lost === ringSeq && settled < lost ? lost : Math.max(ringSeq, lost + 1);
+    this.merge([[nodeId, number, 0]]);
+    return number;
   }
 
   settle({ nodeId, number }: OpenLoss): void {
