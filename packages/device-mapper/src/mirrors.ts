@@ -72,12 +72,16 @@ export async function completeLegsFirst(
   const standIn = hasFailedFirst ? await standInNumber(run, mirrorNameOf(name)).catch(() => null) : null;
   return lines.map((line) => {
     if (!mayLack(line)) return line;
-    const legs = statusAt(statuses, line.split(' ', 1)[0] as string)?.legs ?? [];
+    const status = statusAt(statuses, line.split(' ', 1)[0] as string);
+    const legs = status?.legs ?? [];
     // The first leg is the source of every copy. Another leg may have failed one.
     const complete = legs.flatMap(({ health, device }, at) =>
       at === 0 || (device !== standIn && (health === 'A' || health === 'R')) ? at : [],
     );
-    return withHealthyFirst(line, legs, complete);
+    // A first leg that has failed a read may be dead. The next table's resync would leave no other leg complete.
+    const isDoubted = legs[0]?.health === 'R' && status?.inSync === status?.regions;
+    const healthy = isDoubted ? complete.filter((at) => legs[at]?.health === 'A') : [];
+    return withHealthyFirst(line, legs, healthy.length > 0 ? healthy : complete);
   });
 }
 

@@ -194,14 +194,16 @@ describe('a mirror that goes on without a leg that failed writes', () => {
   });
 
   it.each([
-    ['DRA', '8:32'],
-    ['DRD', '8:16'],
-    ['DSR', '8:32'],
-    ['DSD', '8:0'],
-    ['RAA', '8:0'],
-  ])('with the letters %s is copied from %s', async (letters, source) => {
+    ['DRA', 7, '8:32'],
+    ['DRD', 7, '8:16'],
+    ['DSR', 7, '8:32'],
+    ['DSD', 7, '8:0'],
+    ['RAA', 7, '8:0'],
+    ['RRA', 8, '8:32'],
+    ['RRD', 8, '8:0'],
+  ])('with the letters %s and %i of 8 regions in sync is copied from %s', async (letters, inSync, source) => {
     const lines = [line('core').replace('2 8:0 0 8:16 0', '3 8:0 0 8:16 0 8:32 0')];
-    const status = [`0 8192 mirror 3 8:0 8:16 8:32 7/8 1 ${letters} 1 core`];
+    const status = [`0 8192 mirror 3 8:0 8:16 8:32 ${inSync}/8 1 ${letters} 1 core`];
     const [ordered] = await completeLegsFirst(new DeviceMapper({ m: { lines, status } }).run, 'm', lines);
     expect(ordered).toContain(` 1024 3 ${source} 0 `);
   });

@@ -683,4 +683,6 @@ export const STORY_SEEDS = [
   11_101_000_739, 11_601_000_446,
   // A rebuild's sources have caught up, and the log of an older table is left over. Then the first leg dies.
   11_809_000_092,
+  // The dead first leg of a table without `handle_errors` has failed only a read when the operator reloads.
+  14_301_000_084,
 ];
