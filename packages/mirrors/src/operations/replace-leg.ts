@@ -1,18 +1,28 @@
 import type { Connection } from '@dmlog/control';
+import { parseMirrorLine } from '@dmlog/device-mapper';
+import { isLabelled } from '@dmlog/device-mapper/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { liveDeclaration } from '../checks/declared-legs.js';
 import { shellQuote } from '../common/shell-line.js';
 import { declaredNames, MIRRORS_DIRECTORY } from '../declarations/files.js';
 import { probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { namedLogs } from '../tables/named-logs.js';
 import { changeLegs, type LegChange, type LegFlags } from './change-legs.js';
 import { waitInSync } from './wait.js';
 
+/** A replacement whose old leg works. Legs are named by `major:minor`. */
+interface Replacement {
+  readonly uuid: string;
+  readonly leaving: string;
+  readonly added: string;
+}
+
 /**
  * {@link changeLegs}, but an old leg that works stays until its replacement has all data. It gets every
- * write meanwhile, and a sector that another leg cannot read is taken from it.
+ * write meanwhile, and a sector that another leg cannot read is taken from it. A repeated call continues.
  */
 export async function changeLegsInSteps(
   name: string,
@@ -22,49 +32,61 @@ export async function changeLegsInSteps(
   environment: MirrorEnvironment,
 ): Promise<number> {
   const { old, new: next } = change;
-  const staying =
+  const replacement =
     old === undefined || next === undefined || !flags.wait
       ? null
-      : await stayingLeg(name, { old, next }, connect, environment).catch(() => null);
-  if (staying === null || old === undefined || next === undefined)
+      : await findReplacement(name, { old, next }, connect, environment).catch(() => null);
+  if (replacement === null || old === undefined || next === undefined)
     return changeLegs(name, change, flags, connect, environment);
+  const { uuid, leaving, added } = replacement;
   await requireNotLvm(name, 'replace', environment);
-  const added = await changeLegs(name, { new: next }, { ...flags, wait: false }, connect, environment);
-  const removal = `dmlogctl leg remove ${shellQuote(name)} ${shellQuote(old)}`;
+  // Repeated too: the earlier command may have ended before it declared the new leg.
+  const code = await changeLegs(name, { new: next }, { ...flags, wait: false }, connect, environment);
   if (flags.dryRun === true) {
-    environment.out(`# then, when ${next} has all data: ${removal}\n`);
-    return added;
+    environment.out(
+      `# then, when ${next} has all data: dmlogctl leg remove ${shellQuote(name)} ${shellQuote(old)}\n`,
+    );
+    return code;
   }
   environment.out(
-    `${name}: ${old} stays until ${next} has all data. If this command ends earlier: dmlogctl wait ${shellQuote(name)}, then ${removal}\n`,
+    `${name}: ${old} stays until ${next} has all data. If this command ends earlier, repeat it\n`,
   );
-  await waitInSync(connect(), [staying.uuid], { ...flags, leaving: staying.number }, environment);
+  await waitInSync(connect(), [uuid], { ...flags, leaving, added }, environment);
   // Only a declaration names a leg that was dropped meanwhile. Without one the whole change forgets that leg.
   const { legs } = await liveDeclaration(name, environment);
   const declared = await declaredNames(environment.mirrorsDirectory ?? MIRRORS_DIRECTORY);
-  const isNamed = legs.includes(staying.number) || declared.includes(name);
+  const isNamed = legs.includes(leaving) || declared.includes(name);
   return changeLegs(name, isNamed ? { old } : change, flags, connect, environment);
 }
 
-/** The old leg and its log. Null: it is of no use to the copy, or the mirror has no room for one more leg. */
-async function stayingLeg(
+/** Null: the old leg is of no use to the copy, or the mirror would have too many legs, or too few. */
+async function findReplacement(
   name: string,
   { old, next }: { readonly old: string; readonly next: string },
   connect: () => Connection,
   environment: MirrorEnvironment,
-): Promise<{ readonly uuid: string; readonly number: string } | null> {
-  const [{ number }, added, { status }] = await Promise.all([
-    probeDevice(old, environment),
+): Promise<Replacement | null> {
+  const [device, { number: added }, { status }, { lines }] = await Promise.all([
+    probeDevice(old, environment).catch(() => null),
     probeDevice(next, environment),
     connect().status(),
+    readMirror(name, environment),
   ]);
   const log = (await namedLogs(status.logs, [name], environment.dmsetup)).find(
     ({ state }) => state === 'live',
   );
   const legs = log?.legs ?? [];
-  const has = (device: string): boolean => legs.some(({ deviceNumber }) => deviceNumber === device);
-  const isFaulty = log?.deviceFaults?.some(({ role }) => role === 'leg') === true;
-  const isWhole = legs.every(({ state }) => state === 'complete') && !isFaulty;
-  const mayStay = isWhole && has(number) && !has(added.number) && legs.length < RECORD_LEGS_MAX;
-  return log !== undefined && mayStay ? { uuid: log.uuid, number } : null;
+  const present = legs.filter(({ state }) => state !== 'missing');
+  // A leg of a labelled mirror may be given by its name in the status, or by its id.
+  const line = parseMirrorLine(lines[0] ?? '');
+  const isByName = device === null && line !== null && isLabelled(line.log);
+  const leg = present.find((leg) =>
+    isByName ? [leg.name, leg.identity].includes(old) : leg.deviceNumber === device?.number,
+  );
+  const leaving = leg?.state === 'complete' ? leg.deviceNumber : null;
+  if (log === undefined || leaving === null || leaving === added) return null;
+  if (log.deviceFaults?.some(({ device }) => device === leaving) === true) return null;
+  const hasBegun = present.some(({ deviceNumber }) => deviceNumber === added);
+  const isPossible = hasBegun ? present.length > 2 : legs.length < RECORD_LEGS_MAX;
+  return isPossible ? { uuid: log.uuid, leaving, added } : null;
 }

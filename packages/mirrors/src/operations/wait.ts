@@ -26,10 +26,7 @@ const FAILOVER_POLLS = 60;
 
 /** Legs are named by `major:minor`. */
 interface Goal {
-  /**
-   * A leg that is being replaced, and may fail meanwhile. The others must also be on record as complete, which takes
-   * a flush.
-   */
+  /** A leg that `added` replaces. It may fail meanwhile. `added` must be on record as complete, which takes a flush. */
   readonly leaving?: string;
   /** A leg that was just added. Once it is complete, no missing leg is awaited. */
   readonly added?: string | null;
@@ -88,17 +85,12 @@ export async function waitInSync(
 const isInSync = (log: LogStatus, { leaving, added }: Goal): boolean =>
   log.state === 'live' &&
   knowsRegions(log) &&
-  (leaving === undefined
-    ? missingOf(log).length === 0 || isComplete(log, added)
-    : areOthersComplete(log, leaving)) &&
+  (isComplete(log, added) || (leaving === undefined && missingOf(log).length === 0)) &&
   conditionOf(log).text !== 'in doubt' &&
   log.inSyncCount >= log.regionCount;
 
 const isComplete = ({ legs = [] }: LogStatus, leg: Goal['added']): boolean =>
   leg != null && legs.some(({ state, deviceNumber }) => state === 'complete' && deviceNumber === leg);
-
-const areOthersComplete = ({ legs = [] }: LogStatus, leaving: string): boolean =>
-  legs.every(({ state, deviceNumber }) => state === 'complete' || deviceNumber === leaving);
 
 const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
 
