@@ -231,6 +231,17 @@ it('replaces a dead leg although the other has failed too', () => {
   expect(group.change()).toEqual(['dirty all', 'record Ac|']);
 });
 
+it('replaces a dead leg although the nodes report different failures', () => {
+  const group = new Group('ABC', 2);
+  group.allReach('d');
+  for (const report of group.reports) report.reaches['c'] = false;
+  const add = legsOf('d').used[0] ?? null;
+  Object.assign(group.node(0), { failed: ['a', 'b'], wish: { add, remove: 'c', force: false } });
+  group.node(1).failed = ['b', 'c'];
+  group.facts = { ownReport: group.node(1) };
+  expect(group.change()).toEqual(['dirty all', 'record AdB|']);
+});
+
 it('drops no leg while a lost node is unfenced', () => {
   const group = new Group('AB', 2);
   group.node(0).failed = ['a'];

@@ -685,4 +685,6 @@ export const STORY_SEEDS = [
   11_809_000_092,
   // The dead first leg of a table without `handle_errors` has failed only a read when the operator reloads.
   14_301_000_084,
+  // Two nodes report different failed legs, and the operator replaces a dead one.
+  14_403_000_809,
 ];

@@ -192,10 +192,12 @@ function advance(draft: Draft, recorded: MirrorLegs, now: Situation): void {
   if (change?.phase === 'dirtying') {
     if (!mayCommit(draft, now) || !now.areLackingDirty) return;
     // That write may have shown a dead leg, which the change was to rely on. If no other leg can take its place,
-    // the next plan would be this change again.
+    // the next plan would be this change again. Where reports disagree, their order decides that.
     const reports = [now.ownReport, ...now.reports.values()];
-    const failed =
-      typeof planDrop(recorded, reports, now.seconds) === 'string' ? [] : dueToDrop(recorded, reports);
+    const isBlocked = [reports, reportsByNode(now)].some(
+      (some) => typeof planDrop(recorded, some, now.seconds) === 'string',
+    );
+    const failed = isBlocked ? [] : dueToDrop(recorded, reports);
     const lost = [...idsOf(failed), ...withoutLogOf(recorded, now.record)];
     if (!lost.some((id) => has(change.next.used, id))) return commit(draft, change);
   }
@@ -212,6 +214,9 @@ function advance(draft: Draft, recorded: MirrorLegs, now: Situation): void {
   else halt(draft, legs, next ?? legs, now, sectors);
 }
 
+const reportsByNode = ({ nodes, reports }: Situation): Report[] =>
+  nodes.flatMap(({ nodeId }) => reports.get(nodeId) ?? []);
+
 /** The length to grow to, if that can be done now. */
 function planGrowth(draft: Draft, legs: MirrorLegs, now: Situation): number | undefined {
   const sectors = requestedSectors(now.reports.values());
@@ -222,7 +227,7 @@ function planGrowth(draft: Draft, legs: MirrorLegs, now: Situation): number | un
 
 /** The legs to change to, if that can be done now. A drop comes before a request, and that before a return. */
 function plan(draft: Draft, legs: MirrorLegs, now: Situation): MirrorLegs | null {
-  const reports = now.nodes.flatMap(({ nodeId }) => now.reports.get(nodeId) ?? []);
+  const reports = reportsByNode(now);
   const withoutLog = withoutLogOf(legs, now.record);
   const drop = planDrop(legs, reports, now.seconds, withoutLog);
   const blocker = blockerOf(now, draft.haltNotBeforeMs);
