@@ -207,6 +207,7 @@ class Daemon implements RunningDaemon {
         send: sendLate,
         onTickNeeded: this.#ticker.start,
         stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),
+        onStartRefused: (uuid, reason) => this.#constructs.refusals.addStart(uuid, reason),
         checkHotWrites: (uuid) => this.#readPaths.checkHotWrites(uuid),
       }) ?? null;
     const allowRegularFile = config.unsafeAcceptUserRequests;

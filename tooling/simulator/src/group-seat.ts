@@ -7,6 +7,7 @@ import {
 } from '@dmlog/cluster';
 import { type ClusterAccess, openNodeDevices } from '@dmlog/daemon';
 import type { Dmsetup } from '@dmlog/device-mapper';
+import { playsSeries } from './excuses.js';
 import type { Ground } from './ground.js';
 import type { SystemUser } from './system/system.js';
 import { inNameOf } from './virtual-time.js';
@@ -30,7 +31,7 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
       ),
     check: async () => {},
     bootId: ground.bootId,
-    joinsNodeGroup: splitNodeIds !== undefined,
+    joinsNodeGroup: splitNodeIds !== undefined || (daemon.system !== null && playsSeries(145)),
     dmsetup,
     ...(splitNodeIds === undefined ? {} : { listNodes: async () => splitNodeIds() }),
     ...(nodeIds === undefined ? {} : { listNodes: () => daemon.later(() => nodeIds) }),

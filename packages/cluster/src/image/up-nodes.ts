@@ -9,7 +9,7 @@ const LIST_NODES_MAX = 128;
 const listIn = (image: Uint8Array): DataView =>
   new DataView(image.buffer, image.byteOffset + LIST_AT, 4 * LIST_NODES_MAX);
 
-/** The nodes whose kernels may be using a labelled mirror, as its image lists them. */
+/** The nodes whose kernels may be using a mirror, as its image lists them. */
 export function readUpNodes(image: Uint8Array): number[] {
   const list = listIn(image);
   const nodeIds = Array.from({ length: LIST_NODES_MAX }, (_, at) => list.getUint32(4 * at, true));

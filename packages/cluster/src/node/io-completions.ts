@@ -32,7 +32,7 @@ export class IoCompletions {
         if (member.phase !== 'founding') return;
         // Only the copies of the log are missing, and this table is or may have been in use.
         const isUsed = this.#lifecycle.isReturning || this.#lifecycle.mirrorState === 'live';
-        if (core.parameters.labelled === true && (isUsed || subject?.doubt?.awaitsLog === true))
+        if (subject?.doubt?.awaitsLog === true || (core.parameters.labelled === true && isUsed))
           return this.#group.postpone(subject?.doubt?.reason ?? refusal, effects);
         // Every daemon refuses this first leg. Refused like a start, the mirror can still be removed.
         if (subject?.doubt?.copies === false) this.#lifecycle.wasNeverServed();

@@ -106,6 +106,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.resetDelay(host),
     onIsolated: (uuid) => void daemon.stopDirectReads(uuid),
+    onStartRefused: daemon.onStartRefused,
     checkHotWrites: daemon.checkHotWrites,
     fencing,
     coordinatorOf: (host, logDevice, labelled) => {

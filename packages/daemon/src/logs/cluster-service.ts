@@ -30,6 +30,8 @@ export interface ClusterDaemon {
   readonly onTickNeeded: () => void;
   /** Resolves when no read of the mirror with this log reaches a leg directly. */
   readonly stopDirectReads: (uuid: string) => Promise<void>;
+  /** The mirror was removed during its start. Its log is gone, so the daemon's status keeps the reason. */
+  readonly onStartRefused: (uuid: string, reason: string) => void;
   /** Resolves when that log knows of each leg that has failed a hot write. */
   readonly checkHotWrites: (uuid: string) => Promise<void>;
 }

@@ -208,4 +208,9 @@ export class RecentRefusals {
     else if (this.#refusals.length === REFUSALS_MAX) this.#refusals.shift();
     this.#refusals.push(refusal);
   }
+
+  /** A log that was created, and whose mirror must not start. */
+  addStart(uuid: string, message: string): void {
+    this.add({ time: new Date().toISOString(), uuid, arguments: '', errno: Errno.EIO, message });
+  }
 }

@@ -10,6 +10,7 @@ import type { ImageRecord } from '@dmlog/log';
 import { orderLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { ProbedDevice } from '../devices/block-device.js';
+import { refusalOf } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { comesUp, deviceLinesOf, hasMirror, logHolderOf, mapperDirectoryOf } from '../tables/live-table.js';
 import { unsafeStart } from './complete-leg.js';
@@ -56,13 +57,18 @@ export async function requireSharedLegSupport(name: string, connection: Connecti
   );
 }
 
-/** @throws CommandFailure if clusterd has removed the mirror that was just made. */
-export async function requireAdmitted(name: string, environment: MirrorEnvironment): Promise<void> {
+const UNREACHED_LEG =
+  "the other nodes use a leg that this node cannot reach; clusterd's log names it. Repair the path, and try again";
+
+/** @throws CommandFailure if clusterd has removed the mirror that was made after `sinceMs`. */
+export async function requireAdmitted(
+  { name, uuid, sinceMs }: { readonly name: string; readonly uuid: string; readonly sinceMs: number },
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
   if (await comesUp(name, environment)) return;
-  throw new CommandFailure(
-    ExitCode.NOT_DONE,
-    `${name} was not started: the other nodes use a leg that this node cannot reach; clusterd's log names it. Repair the path, and try again`,
-  );
+  const reason = (await refusalOf(connect(), [uuid], sinceMs)) ?? UNREACHED_LEG;
+  throw new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${reason}`);
 }
 
 /**

@@ -138,6 +138,7 @@ export async function createMirror(
       (await hasBareLegs(name, environment)));
   if (mustFound) await requireUnserved(name, log.uuid ?? '', environment);
   if (mustFound && settlesFindings) await distrustUnservedLog(logDevice, log.uuid ?? '', environment);
+  const sinceMs = Date.now();
   for (const absent of standIns) await makeStandIn(environment.dmsetup, absent, lengthSectors);
   try {
     const anchor = copies === undefined ? null : await makeLogAnchor(name, copies, environment);
@@ -148,7 +149,8 @@ export async function createMirror(
   } finally {
     for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
   }
-  if (checked?.isShared === true) await requireAdmitted(name, environment);
+  if (checked?.isShared === true)
+    await requireAdmitted({ name, uuid: log.uuid ?? '', sinceMs }, connection, environment);
   if (checked?.isShared === true && flags.isDeclared === true)
     await requireVerifiedTable(name, log.uuid ?? '', connection, environment);
   if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);

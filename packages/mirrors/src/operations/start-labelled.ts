@@ -86,6 +86,7 @@ export async function startLabelled(
   environment: MirrorEnvironment,
 ): Promise<void> {
   const { name, uuid = '', clustered: isClustered = false } = declaration;
+  const sinceMs = Date.now();
   const made = await makeFromLabels(declaration, flags, connect, environment).catch(
     async (error: unknown) => {
       const isPlain = flags.force !== true && flags.from === undefined && flags.dryRun !== true;
@@ -95,7 +96,7 @@ export async function startLabelled(
     },
   );
   if (made === null) return;
-  if (isClustered) await requireAdmitted(name, environment);
+  if (isClustered) await requireAdmitted({ name, uuid, sinceMs }, connect, environment);
   if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);
   if (isClustered && made.copiesAll) await requireFounder(name, uuid, connect(), environment);
   if (hasDirectReads(made.line.log)) await buildOuter(name, made.line, environment);

@@ -1,16 +1,17 @@
 import { POLL_MS, waitUntil } from '@dmlog/base';
-import { isLvmUuid } from '@dmlog/device-mapper/internal';
+import { isLvmUuid, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { keyOf, sharedOf, UNREADABLE_LOG } from '@dmlog/legs/internal';
 import { judgeHeader, type LogParameters, readHeader, readImageRecord, writeImageRecord } from '@dmlog/log';
 import { distrustReason, hasDirtyRegion, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { UNPROVEN } from '../../devices/labelled-store.js';
-import { stopStart } from '../../failover/block-stale-start.js';
+import { refuseStart, stopStart } from '../../failover/block-stale-start.js';
 import type { ImageRead } from '../../logs/device-io.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { NamedHost } from '../legs/known-device.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
+import type { ClusterParts } from './parts.js';
 import type { UnknownKernels } from './unknown-kernels.js';
 
 /**
@@ -48,21 +49,50 @@ interface Founder extends NamedHost {
   stoppedStart: ImageSubject | null;
 }
 
+type Parts = Pick<ClusterParts, 'logger' | 'onStartRefused'>;
 type Judge = NonNullable<ImageRead['judge']>;
 
 /** Decides whether this node may begin the log from `image`, or compare its state with it. */
-export function judgeFounder(founder: Founder, image: Uint8Array, logger: Logger): Judge | null {
+export function judgeFounder(founder: Founder, image: Uint8Array, parts: Parts): Judge | null {
   const { replica, kernels } = founder;
+  const { logger } = parts;
   const judge = judgeWithFencing(founder, image, logger);
-  if (kernels === null || !replica.wantsSubject) return judge;
+  const isBare = replica.parameters.labelled !== true;
+  if (kernels === null || !(isBare ? replica.image?.isFounding : replica.wantsSubject)) return judge;
   return async (isRead, check) => {
     const judgeRead = () => judge?.(isRead, check) ?? check();
-    if (!isRead) return judgeRead();
+    if (!isRead || (isBare && isLvmUuid((await founder.mapperDevice())?.uuid))) return judgeRead();
     const [subject, refusal] = await kernels.judge(image, judgeRead);
     if (refusal === null || subject?.doubt?.copies === false) return subject;
+    if (isBare) return stopBare(founder, refusal, parts);
     if (replica.image?.isFounding !== true) reportWait(founder, refusal, logger);
     return { ...UNREAD, refusal };
   };
+}
+
+/**
+ * The kernel ignores a failed RESUME, and a bare table may come from any program. So a new mirror is removed, and one
+ * that is in use waits.
+ */
+async function stopBare(
+  founder: Founder,
+  refusal: string,
+  { logger, onStartRefused }: Parts,
+): Promise<ImageSubject> {
+  const { uuid, replica, coordinator } = founder;
+  const isNew = replica.mirror === 'resuming' && !replica.isReturning && replica.member?.phase === 'founding';
+  if (isNew && coordinator !== null) {
+    const { ask, actAlone: act } = coordinator.devices;
+    const start = await refuseStart({ ask, act }, uuid, null).catch(() => null);
+    if (start?.kind === 'removed') {
+      logger.error({ uuid }, `MIRROR ${mirrorNameOf(start.name)} IS NOT STARTED: ${refusal}`);
+      onStartRefused(uuid, refusal);
+      founder.stoppedStart = { ...refused(UNREAD, refusal), refusal };
+      return founder.stoppedStart;
+    }
+  }
+  reportWait(founder, refusal, logger);
+  return { ...UNREAD, refusal, doubt: { reason: refusal, copies: false, awaitsLog: true } };
 }
 
 /** Checks the table with which this node founds the log, and finds the nodes that its resync has to wait for. */

@@ -57,6 +57,8 @@ export interface ClusterParts {
   readonly onReloadUrgent: (host: Reloadable) => void;
   /** Called when this node can no longer learn which legs the others use. */
   readonly onIsolated: (uuid: string) => void;
+  /** Called when a mirror is removed during its start. */
+  readonly onStartRefused: (uuid: string, reason: string) => void;
   /** Resolves when the log knows of each leg that has failed a hot write. */
   readonly checkHotWrites: (uuid: string) => Promise<void>;
   /** Null: recovery does not wait for fencing. */

@@ -50,7 +50,7 @@ export class ReplicaHost {
   readonly connection: GroupConnection;
   /** Null: fencing is off. */
   readonly fence: FenceGate | null;
-  /** Null for a bare mirror. */
+  /** Null without failover. */
   readonly kernels: UnknownKernels | null = null;
   /** Null: the legs are left to the operator. */
   readonly coordinator: LegCoordinator | null;
@@ -134,7 +134,7 @@ export class ReplicaHost {
       table: () => this.#current,
       step: (run) => this.step(run),
       wake: () => this.wake(),
-      judge: (read) => judgeFounder(this, read, parts.logger),
+      judge: (read) => judgeFounder(this, read, parts),
       cannotRead: init.labelled === undefined ? UNREADABLE_DEVICE : UNREADABLE_COPIES,
     });
     this.#otherWriter = image === null ? null : new OtherWriterCheck(parts.allocateImage, image.imageBytes);
@@ -142,14 +142,14 @@ export class ReplicaHost {
     this.fence = parts.fencing?.gateOf(this) ?? null;
     this.#departed =
       parts.nodeGroup && new DepartedNodes({ host: this, group: parts.nodeGroup, logger: parts.logger });
-    if (init.labelled !== undefined && parts.nodeGroup !== null)
+    this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
+    if ((init.labelled !== undefined || this.coordinator !== null) && parts.nodeGroup !== null)
       this.kernels = new UnknownKernels({
         host: this,
         group: parts.nodeGroup,
         kept: sharedRecord(parts.state, init.uuid, 'kernels'),
         logger: parts.logger,
       });
-    this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
     this.claims = new CopyClaims({
       replica: this.replica,
       kept: sharedRecord(parts.state, init.uuid, 'claims'),

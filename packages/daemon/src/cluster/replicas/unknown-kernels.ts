@@ -26,7 +26,7 @@ const reasonOf = (nodeIds: readonly number[]): string =>
   `node ${nodeIds.join(', ')} may have the mirror up, and its clusterd does not take part: start clusterd there, or switch that node off`;
 
 /**
- * The nodes that may be using a labelled mirror, and that the shared state lacks (rule: a founder knows every kernel).
+ * The nodes that may be using a mirror, and that the shared state lacks (rule: a founder knows every kernel).
  * A founder waits until they are in the group. All members then await them until the state has them.
  */
 export class UnknownKernels {
