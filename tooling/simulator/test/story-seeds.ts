@@ -687,4 +687,6 @@ export const STORY_SEEDS = [
   14_301_000_084,
   // Two nodes report different failed legs, and the operator replaces a dead one.
   14_403_000_809,
+  // A refused table without `handle_errors` acknowledges a write, so the next one copies everything.
+  14_001_000_141,
 ];

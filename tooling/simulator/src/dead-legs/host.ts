@@ -324,6 +324,9 @@ export class Host implements System, MirrorIo {
     if (ok) {
       this.coverage.saw(bio.isWrite ? 'write acknowledged' : 'read checked');
       if (bio.isWrite) this.#checkRecord();
+      // No log shows where such a write went.
+      const isUnlogged = bio.isWrite && !parameters.handlesErrors && this.kernel.live?.logFailure === true;
+      if (isUnlogged && excuse('no-handle-errors')) ledger.copyAll();
     } else if (
       (parameters.handlesErrors || !excuse('no-handle-errors')) &&
       !(this.#readsFailedDefault(bio) && excuse('default-leg-read')) &&
