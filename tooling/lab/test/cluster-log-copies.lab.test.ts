@@ -1,5 +1,6 @@
 import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
 import { BLOCK_BYTES, interleaved, lostWrites, type Writer } from './block-writer.js';
 import { WAIT } from './cluster-rig.js';
@@ -87,6 +88,8 @@ describe('a clustered mirror with two log devices', () => {
     await node(1).fail('log2');
     await node(1).machine.run('dmsetup rename log2 gone');
     await node(1).ctl('up m');
+    await node(1).singled.stop('SIGKILL');
+    node(1).singled = await startClusterd(node(1).machine, { args: ['--log-level', 'info'] });
     await write();
     await onAll((rig) => rig.kill('a'));
     await onAll((rig) => rig.becomes('b b'));
@@ -99,10 +102,16 @@ describe('a clustered mirror with two log devices', () => {
     ]);
   });
 
-  it('takes a new one by one command on a node that is not the writer', async () => {
+  it('takes a new one by one command on a node that is not the writer, and copies no region', async () => {
     tell();
+    // A copy of this clean region, in either direction, would make the legs equal.
+    const kept = b.read(2 << 20, 4);
+    b.write(2 << 20, Buffer.from('mark'));
     await node(2).ctl('mirror log m /dev/mapper/log3');
     await onAll((rig) => rig.logsBecome('log:current log3:current'));
+    await onAll((rig) => rig.becomes('in sync'));
+    expect(legsEqual(a, b)).toBe(false);
+    b.write(2 << 20, kept);
     await write();
     await onAll((rig) => rig.fail('log'));
     await goOn();
