@@ -24,7 +24,7 @@ export interface ImageDoubt {
    * Null: no leg may be first.
    */
   readonly rightFirst?: number | null;
-  /** The mirror is in use, and only a log that cannot be read knows the legs. RESUME waits, and the daemon reads again. */
+  /** The mirror is in use, and its log cannot be read or trusted yet. RESUME waits, and the daemon reads again. */
   readonly awaitsLog?: true;
   /** With `copies`: only stale legs contradict the image. All regions are copied, and the complete legs stay so. */
   readonly isOfStaleLegs?: true;

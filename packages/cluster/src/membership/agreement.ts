@@ -204,7 +204,11 @@ export class Agreement {
     const state = core.state as ReplicatedState;
     for (const nodeId of chosen)
       if (nodeId !== core.self.nodeId) core.commitTracker.acknowledge(nodeId, state.position);
-    const hasWriterStayed = chosen.has(state.writer) && !doubtful;
+    // A corosync that shuts down reports its processes as gone, and a writer among them may still be writing.
+    const hasLostDaemonFirst = [...state.nodes.values()].some(
+      ({ nodeId, presence }) => presence === Presence.ABSENT && !core.ring.nodes.includes(nodeId),
+    );
+    const hasWriterStayed = chosen.has(state.writer) && !doubtful && !hasLostDaemonFirst;
     const lost = enterRing(state, core.ring.id, core.ring.nodes, core.hellos.received, chosen);
     // A joiner may have become active without this state recording it.
     for (const { nodeId } of core.joiners.all) if (!core.ring.nodes.includes(nodeId)) lost.push(nodeId);

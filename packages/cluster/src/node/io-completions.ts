@@ -30,7 +30,7 @@ export class IoCompletions {
       effects.warning = problem ?? null;
       if (refusal !== undefined) {
         if (member.phase !== 'founding') return;
-        // Only the copies of the log are missing, and this table is or may have been in use.
+        // This table is or may have been in use, and what the log lacks can still come.
         const isUsed = this.#lifecycle.isReturning || this.#lifecycle.mirrorState === 'live';
         if (subject?.doubt?.awaitsLog === true || (core.parameters.labelled === true && isUsed))
           return this.#group.postpone(subject?.doubt?.reason ?? refusal, effects);
