@@ -88,6 +88,7 @@ async function survive({ name, strike, liveOn, rejoins }: Failure, id: number): 
     for (const other of others)
       await expect.poll(() => rig.status(other, mirror), WAIT).toMatchObject({ phase: 'active', ...status });
   };
+  const isWriter = (await rig.status(id, mirror)).writer === id;
   const late = await tearWrite(id);
   const release = pacemaker.holdFence();
   const failedMs = performance.now();
@@ -95,14 +96,19 @@ async function survive({ name, strike, liveOn, rejoins }: Failure, id: number): 
   const bystander = await rig.write(first, mirror, shareOf(first), REGIONS_PER_NODE);
 
   let contender: Writer | undefined;
+  let unrelated: Writer | undefined;
   if (liveOn !== undefined) {
-    await untilOthers({ unfenced: [id], needReload: [] });
+    // Without the writer, new marks wait for the fencing, and a reload waits for them.
+    await untilOthers({ unfenced: [id], ...(!isWriter && { needReload: [] }) });
     contender = await rig.write(second, mirror, { first: late.block + 1, step: 1, count: 1 }, 1);
-    await (await rig.write(first, mirror, shareOf(0), REGIONS_PER_NODE)).done();
+    unrelated = await rig.write(first, mirror, shareOf(0), REGIONS_PER_NODE);
+    if (!isWriter) await unrelated.done();
+    expect(await managed.agent(first, 'monitor', { name: 'm' })).toMatch(/^190 /);
     await expect.poll(() => pacemaker.fencings, WAIT).not.toEqual([]);
     await untilOthers({ unfenced: [id] });
     expect([isOn('leg0', late), isOn('leg1', late)], 'the region is not recovered').toEqual([false, true]);
     expect(contender?.count, 'a write to the region waits').toBe(0);
+    expect(unrelated.count, 'writes to other regions').toBe(isWriter ? 0 : REGIONS_PER_NODE);
     expect(mirror.dirtyOnImage()).toContain(mirror.regionOf(late.block));
     await liveOn(node);
     await mirror.letGo(node.machine, 'leg0');
@@ -114,6 +120,7 @@ async function survive({ name, strike, liveOn, rejoins }: Failure, id: number): 
   await rig.joined(others, mirror);
   await untilOthers({ unfenced: [] });
   await contender?.done();
+  await unrelated?.done();
   await bystander.done();
   await rig.settled(others, mirror);
   const since = (ms: number) => `${((performance.now() - ms) / 1000).toFixed(1)} s`;
