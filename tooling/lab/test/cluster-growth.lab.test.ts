@@ -108,7 +108,7 @@ it('keeps the old length if a daemon dies between the two tables', async () => {
 it('keeps the old length, and goes on, if the log device takes no write', async () => {
   await onBoth((rig) => rig.ctl('flush'));
   await onBoth((rig) => rig.failWrites('log'));
-  expect((await second.ctl('adjust m', false)).stderr).toContain('all keep the old one');
+  expect((await second.ctl('adjust m', false)).stderr).toContain('has not grown: the log device has failed');
   await output(second, put(1000, 'no log'));
   expect(await output(first, get(1000))).toBe('no log');
   await expectWhole(4);
