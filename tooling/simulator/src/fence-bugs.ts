@@ -26,4 +26,12 @@ export const FENCE_BUGS: readonly Mutation[] = [
     find: ' || this.#mayHaveLostWriter',
     replace: '',
   },
+  {
+    name: 'fencing: a read that the group waits for is not repeated after a hold',
+    file: 'packages/cluster/src/image/image-writer.ts',
+    seed: 14_702_000_121,
+    on: 'fencing',
+    find: 'this.wantsSubject && !this.#readIsVoid',
+    replace: 'false',
+  },
 ];

@@ -689,4 +689,6 @@ export const STORY_SEEDS = [
   14_403_000_809,
   // A refused table without `handle_errors` acknowledges a write, so the next one copies everything.
   14_001_000_141,
+  // A fencing is confirmed while a member compares its state with the image.
+  14_702_000_121,
 ];

@@ -182,6 +182,9 @@ export class ImageWriter {
    * mark durable. Afterwards it reads the image first (rule: one writer per image).
    */
   hold(isHeld: boolean): void {
+    // The group waits for such a read, and its result is about to be discarded.
+    if (this.#isHeld && !isHeld && this.wantsSubject && !this.#readIsVoid)
+      this.#dueRead = this.isFounding ? 'founding' : 'comparing';
     if (this.#isHeld && !isHeld) this.mistrust();
     this.#wasHeld ||= this.#isHeld && !isHeld;
     this.#isHeld = isHeld;
