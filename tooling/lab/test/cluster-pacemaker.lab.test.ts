@@ -88,7 +88,7 @@ async function survive({ name, strike, liveOn, rejoins }: Failure, id: number): 
     for (const other of others)
       await expect.poll(() => rig.status(other, mirror), WAIT).toMatchObject({ phase: 'active', ...status });
   };
-  const isWriter = (await rig.status(id, mirror)).writer === id;
+  const isWriter = (await rig.status(id, mirror))?.writer === id;
   const late = await tearWrite(id);
   const release = pacemaker.holdFence();
   const failedMs = performance.now();
