@@ -69,6 +69,14 @@ it('continues in a labelled mirror that lacks a leg, and finds the old one by it
   await expect.poll(() => legsOf(rig), SLOW).toContain('copy missing');
   await replaceInterrupted([rig], 'b');
   expect(holdsData(disks, DATA_AT)).toBe(true);
+
+  // The last working leg cannot leave, so nothing is added for it.
+  await rig.kill('c');
+  await fill(rig);
+  await expect.poll(() => legsOf(rig), SLOW).toBe('a complete, c missing');
+  const refused = await rig.ctl(`leg replace m ${path('a')} ${path('b')} --force`, false);
+  expect(refused.stderr).toContain('no leg that m would keep has all data');
+  expect(await legsOf(rig)).toBe('a complete, c missing');
 });
 
 it("continues in a cluster, on a node whose device numbers differ from the writer's", async () => {

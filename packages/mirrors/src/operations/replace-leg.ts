@@ -87,6 +87,6 @@ async function findReplacement(
   if (log === undefined || leaving === null || leaving === added) return null;
   if (log.deviceFaults?.some(({ device }) => device === leaving) === true) return null;
   const hasBegun = present.some(({ deviceNumber }) => deviceNumber === added);
-  const isPossible = hasBegun ? present.length > 2 : legs.length < RECORD_LEGS_MAX;
+  const isPossible = hasBegun ? present.length > 2 : present.length > 1 && legs.length < RECORD_LEGS_MAX;
   return isPossible ? { uuid: log.uuid, leaving, added } : null;
 }
