@@ -182,11 +182,12 @@ export class ImageWriter {
    * mark durable. Afterwards it reads the image first (rule: one writer per image).
    */
   hold(isHeld: boolean): void {
-    // The group waits for such a read, and its result is about to be discarded.
-    if (this.#isHeld && !isHeld && this.wantsSubject && !this.#readIsVoid)
-      this.#dueRead = this.isFounding ? 'founding' : 'comparing';
-    if (this.#isHeld && !isHeld) this.mistrust();
-    this.#wasHeld ||= this.#isHeld && !isHeld;
+    if (this.#isHeld && !isHeld) {
+      // The group waits for such a read, and its result is about to be discarded.
+      if (this.wantsSubject && !this.#readIsVoid) this.#dueRead = this.isFounding ? 'founding' : 'comparing';
+      this.mistrust();
+      this.#wasHeld = true;
+    }
     this.#isHeld = isHeld;
   }
 
