@@ -167,7 +167,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     // A script names the stale leg first.
     await node(2).kill('a');
     await createWith(node(2), 'a', 'b');
-    await node(2).becomes('b b');
+    await node(2).isRecreatedWith('b b');
     await expect.poll(() => node(2).errors().join()).toContain('IS NOT STARTED AS ITS TABLE SAYS');
     for (const rig of nodes.slice(2)) await rig.ctl('up m');
     expect(lostWrites(disks.b, writers)).toEqual([]);
@@ -276,8 +276,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
           `dmsetup create ${name} --uuid LEG-${name} --table "0 ${rig.sectors} linear ${rig.machine.device('a')} 0"`,
         );
       await createWith(rig, 'old1', 'old2');
-      await rig.becomes('c b in sync');
-      await expect.poll(async () => (await rig.machine.run('ls /dev/mapper')).stdout, WAIT).toMatch(/^m$/m);
+      await rig.isRecreatedWith('c b in sync');
     }
     await whole('c b');
   });

@@ -69,7 +69,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   );
   // By hand, and in the wrong order.
   await machine.run(`dmsetup create m --table "${next.table('b', 'a')}"`, { check: false });
-  await next.becomes('a b in sync');
+  await next.isRecreatedWith('a b in sync');
   const last = await write(next);
 
   // Three legs, of which the second dies while the third is copied.
@@ -96,7 +96,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   await machine.run('dmsetup remove --retry m');
   await next.heal('a');
   await machine.run(`dmsetup create m --table "${core('two')}"`, { check: false });
-  await next.becomes('b a in sync');
+  await next.isRecreatedWith('b a in sync');
   await machine.run('dmsetup remove --retry m');
   await machine.halt();
   expect(lostWrites(a, writers)).toEqual([]);

@@ -49,7 +49,7 @@ it('a mirror goes on without its log device, never believes the outdated log, an
 
   const rig = await Rig.boot(lab(), disks, ['log', 'a', 'b', 'c', 'log2']);
   await createByHand(rig, 'a', 'b');
-  await rig.becomes('b a in sync');
+  await rig.isRecreatedWith('b a in sync');
   expect(lostWrites(a, writers)).toEqual([]);
 
   // One disk that holds the log and a leg.

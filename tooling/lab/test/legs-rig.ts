@@ -192,6 +192,15 @@ export class Rig {
     await expect.poll(() => this.look(), SLOW).toMatch(legs === '-' ? /^-$/ : legs);
   }
 
+  /**
+   * Waits until the daemon has created the mirror anew with these legs. A table has a status while its RESUME
+   * still waits, and `dmsetup create` makes the device's file only afterwards.
+   */
+  async isRecreatedWith(legs: string): Promise<void> {
+    await this.becomes(legs);
+    await expect.poll(async () => (await this.machine.run('ls /dev/mapper')).stdout, SLOW).toMatch(/^m$/m);
+  }
+
   /** Waits until the mirror has one table, with its log in memory (`core`) or on a device. */
   async logBecomes(type: 'core' | 'disk'): Promise<void> {
     const logs = async () => (await this.singled.status()).logs.map((log) => `${log.type} ${log.state}`);
