@@ -26,7 +26,7 @@ export {
 export { openDirectDisk, openNumbered } from './direct-disk.js';
 export { DEVICE_ERRNO, LostWritesError, mayHaveLostWrites } from './errors.js';
 export { type LegReturn, whyNotLeg } from './leg-content.js';
-export { currentBoot, findLeg, type NamedLeg } from './leg-identity.js';
+export { currentBoot, findLeg, isSameDisk, type NamedLeg } from './leg-identity.js';
 export { type LegIo, type LegPlace, openLegs, unreadableOf } from './leg-io.js';
 export { type LegReader, openLeg, type ReadLegPlace } from './leg-reader.js';
 export {

@@ -30,6 +30,10 @@ export async function findLeg(deviceNumber: string, roots: SystemRoots = SYSTEM_
   };
 }
 
+/** Whether a device number still leads to the disk `found`. Without a sequence number its identity alone decides. */
+export const isSameDisk = (found: Pick<FoundLeg, 'identity' | 'sequence'>, now: FoundLeg | null): boolean =>
+  now?.identity === found.identity && (found.sequence === null || now.sequence === found.sequence);
+
 let boot: string | undefined;
 
 /** This boot, as records name it. */

@@ -691,4 +691,6 @@ export const STORY_SEEDS = [
   14_001_000_141,
   // A fencing is confirmed while a member compares its state with the image.
   14_702_000_121,
+  // The new disk of a `leg replace` is pulled before its wipe, and the old leg comes back.
+  14_712_000_188,
 ];

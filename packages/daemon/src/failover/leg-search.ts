@@ -4,6 +4,7 @@ import {
   findLeg,
   findReadable,
   flushDevices,
+  isSameDisk,
   isUsable,
   type LegReturn,
   type NamedLeg,
@@ -93,9 +94,9 @@ type FoundDisk = Pick<RecordedLeg, 'deviceNumber' | 'identity' | 'sequence' | 'n
  * disk goes to the next disk, unless a table holds it. So call this after the load, and before the resume.
  */
 export async function requireSameDisks(look: LegSearch['look'], disks: readonly FoundDisk[]): Promise<void> {
-  for (const { deviceNumber, identity, sequence, name } of disks) {
-    const now = await look(deviceNumber ?? '').catch(() => null);
-    if (now?.identity !== identity || (sequence !== null && now.sequence !== sequence))
+  for (const disk of disks) {
+    const { deviceNumber, name } = disk;
+    if (!isSameDisk(disk, await look(deviceNumber ?? '').catch(() => null)))
       throw new Error(`leg ${name} was no longer device ${deviceNumber} when the table was loaded`);
   }
 }

@@ -11,11 +11,14 @@ import {
   type Signature,
 } from '@dmlog/block-device';
 import {
+  closeDescriptor,
   contentOf,
   findLeg,
   HEAD_BYTES,
   listDirectory,
   type NamedLeg,
+  O,
+  openNumbered,
   SYSTEM_ROOTS,
   TAIL_BYTES,
   tryAttribute,
@@ -47,6 +50,8 @@ export interface ProbedDevice {
   readonly leg?: NamedLeg;
   /** `forbidden`: this user may not read it. `unreadable`: it fails, as a dead leg at a boot does. */
   readonly content: Content | 'forbidden' | 'unreadable';
+  /** Opens its number without a claim, and resolves with the function that closes it. See `withHeldDisks`. */
+  readonly hold?: () => Promise<() => Promise<void>>;
 }
 
 /** What `MirrorEnvironment.lookAtDevice` finds out about a device. */
@@ -107,6 +112,8 @@ async function describe(path: string): Promise<TypedDevice> {
   const directory = await realpath(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${number}`).catch((cause) => {
     throw new CommandFailure(ExitCode.NO_INPUT, `there is no block device ${path}`, { cause });
   });
+  // First, so that `withHeldDisks` notices an exchange during the probe too.
+  const leg = await findLeg(number);
   const { sizeBytes, logicalBlockBytes, readOnly } = await blockFacts(number);
   const holders = await Promise.all(
     (await listDirectory(`${directory}/holders`)).map(
@@ -123,8 +130,12 @@ async function describe(path: string): Promise<TypedDevice> {
     isClaimed: content === 'claimed',
     holders: [...new Set(holders.map(mirrorNameOf))],
     below: [...(await devicesBelow(directory))],
-    leg: await findLeg(number),
+    leg,
     content: content === 'claimed' ? { isLog: false, signatures: [] } : content,
+    hold: async () => {
+      const { fd } = await openNumbered(number, O.O_RDONLY | O.O_NONBLOCK);
+      return () => closeDescriptor(fd);
+    },
   };
 }
 

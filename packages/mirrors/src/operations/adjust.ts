@@ -33,6 +33,7 @@ import { readDeclaration } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
 import { isKernelName } from '../declarations/schema.js';
 import type { ProbedDevice } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { requireDirectReadsPossible, switchDirectReads, untilGrown } from '../tables/direct-reads.js';
@@ -207,7 +208,9 @@ export async function adjustLive(
     environment.out(switchLines(device, await next()));
     return [];
   }
-  await withLockedTables(environment, () => reloadIfUnchanged(device, next, environment));
+  await withLockedTables(environment, () =>
+    withHeldDisks([...plan.added, ...plan.returned], () => reloadIfUnchanged(device, next, environment)),
+  );
   if (device.name !== name) await untilGrown(name, lengthSectors, environment);
   return changes;
 }

@@ -26,6 +26,7 @@ import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, textOf, writeDeclaration } from '../declarations/files.js';
 import { formatDeclaration, parseDeclaration } from '../declarations/schema.js';
 import { numberOf } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { copiesAccess, thisOwner } from '../labels/disks.js';
@@ -72,21 +73,23 @@ export async function convertMirror(
   const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
   for (const leg of disks.legs) requireFit(leg, { name, lengthSectors, sectorBytes });
   await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
-  const wiped = await wipeNewDisks(name, disks, layout, null);
-  const numbers = disks.legs.map(({ number }) => number);
-  await withLockedTables(environment, () => addLegs(name, numbers, layout, environment));
-  environment.out(`${name} is copied to ${paths.join(' and ')}\n`);
-  try {
-    await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
-    // The log gets another uuid, and those of inner devices come from it.
-    await switchDirectPaths(name, false, environment);
-    await withLockedTables(environment, async () =>
-      switchOver(await readMirror(name, environment), wiped, environment),
-    );
-  } catch (cause) {
-    const message = `${errorText(cause)}. ${name} is still bare: dmlogctl adjust ${name} takes the new disks out again`;
-    throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
-  }
+  await withHeldDisks([...disks.legs, disks.witness], async () => {
+    const wiped = await wipeNewDisks(name, disks, layout, null);
+    const numbers = disks.legs.map(({ number }) => number);
+    await withLockedTables(environment, () => addLegs(name, numbers, layout, environment));
+    environment.out(`${name} is copied to ${paths.join(' and ')}\n`);
+    try {
+      await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
+      // The log gets another uuid, and those of inner devices come from it.
+      await switchDirectPaths(name, false, environment);
+      await withLockedTables(environment, async () =>
+        switchOver(await readMirror(name, environment), wiped, environment),
+      );
+    } catch (cause) {
+      const message = `${errorText(cause)}. ${name} is still bare: dmlogctl adjust ${name} takes the new disks out again`;
+      throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
+    }
+  });
   await switchDirectPaths(name, true, environment);
   await updateUdevRules(environment);
   environment.out(

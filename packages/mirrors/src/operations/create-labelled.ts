@@ -11,6 +11,7 @@ import { parseBytes } from '../common/sizes.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations/files.js';
 import { type Declaration, formatDeclaration } from '../declarations/schema.js';
 import { type ProbedDevice, probeDevice } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { newId, readLabelOf } from '../labels/disks.js';
 import {
@@ -53,14 +54,12 @@ export async function createLabelled(
   const layout = layoutOf(disks.legs, flags.size);
   const { connection } = await waitForDaemon(connect, 0, environment.signal);
   await requireDaemon(connection, flags.clustered === true);
-  const wiped = await wipeNewDisks(
-    name,
-    disks,
-    layout,
-    flags.clustered === true ? await ownClaim(environment) : null,
-  );
-  const { label } = wiped;
-  await labelNewDisks(wiped, 'empty');
+  const claim = flags.clustered === true ? await ownClaim(environment) : null;
+  const label = await withHeldDisks([...disks.legs, disks.witness], async () => {
+    const wiped = await wipeNewDisks(name, disks, layout, claim);
+    await labelNewDisks(wiped, 'empty');
+    return wiped.label;
+  });
   const declaration = declarationOf(name, label);
   await writeDeclaration(directory, name, formatDeclaration(declaration));
   await bringUp(declaration, { wait: 0 }, connect, environment).catch((cause: Error) => {

@@ -31,6 +31,7 @@ import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { ProbedDevice } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { anchorLine, dropLogAnchor, makeLogAnchor } from '../log-copies/anchor.js';
 import { buildOuter, createInner, requireDirectReadsPossible } from '../tables/direct-reads.js';
@@ -141,8 +142,10 @@ export async function createMirror(
   const sinceMs = Date.now();
   for (const absent of standIns) await makeStandIn(environment.dmsetup, absent, lengthSectors);
   try {
-    const anchor = copies === undefined ? null : await makeLogAnchor(name, copies, environment);
-    await change(environment, command(anchor), { connection, uuids: [log.uuid ?? ''] });
+    await withHeldDisks([...(checked?.legs ?? []), logDevice], async () => {
+      const anchor = copies === undefined ? null : await makeLogAnchor(name, copies, environment);
+      await change(environment, command(anchor), { connection, uuids: [log.uuid ?? ''] });
+    });
   } catch (error) {
     await dropLogAnchor(name, environment).catch(() => {});
     throw error;

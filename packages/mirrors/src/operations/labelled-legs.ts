@@ -16,6 +16,7 @@ import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes, requireLabelFit } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { numberOf, type ProbedDevice, probeDevice } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import { LEG_CHANGE_TIMEOUT_MS, outdateLeg } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
@@ -65,9 +66,11 @@ export async function changeLabelledLegs(
     return ExitCode.OK;
   }
   if (device !== null && !isLeg) {
-    if (label !== null)
-      await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
-    await applyChange(mirror, device, old);
+    await withHeldDisks([device], async () => {
+      if (label !== null)
+        await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
+      await applyChange(mirror, device, old);
+    });
     environment.out(`${name}: ${device.path} is now a leg, and gets all data that was ever written\n`);
   } else if (old !== null) await applyChange(mirror, null, old);
   await onAdded();

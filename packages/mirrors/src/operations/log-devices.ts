@@ -27,6 +27,7 @@ import { requireLabelFit } from '../checks/new-legs.js';
 import { otherMembers } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { type ProbedDevice, probeLeg } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { newId, newTag } from '../labels/disks.js';
@@ -94,12 +95,12 @@ export async function planAdd(
   }
   await requireLabelFit(added, { name, force: force || (await hadCopy(name, added)) }, environment);
   requireRoom(name, line, added);
-  if (copies !== null) return () => addFurther(log, added);
+  if (copies !== null) return () => withHeldDisks([added], () => addFurther(log, added));
   const [own] = logs;
   if (typeof own?.content !== 'object') throw refusal(`the log device of ${name} cannot be read`);
   requireRoom(name, line, own);
   await requireAlone(log, line);
-  return () => addSecond(log, line, own, added);
+  return () => withHeldDisks([added], () => addSecond(log, line, own, added));
 }
 
 function requireRoom(

@@ -21,6 +21,7 @@ import {
 } from '../declarations/files.js';
 import { type Declaration, logsOf } from '../declarations/schema.js';
 import { orMissing, type ProbedDevice, probeDevice } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import { blankLog } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
@@ -128,14 +129,16 @@ async function planMove(
       out(switchLines(device, [withLogOn(line, log.number)]));
       return [];
     }
-    // The daemon would refuse the header of a copy. The state file has made all copies outdated.
-    if (contentOn(log).isCopy === true) await blankLog(log.number);
     // The daemon may have changed the legs meanwhile.
     const reload = async (): Promise<boolean> =>
       reloadDevice(dmsetup, await readDevice(dmsetup, device.name), (lines) =>
         lines.map((one) => withLogOn(one, log.number)),
       );
-    if (!(await withLockedTables(environment, reload))) throw deviceBusy(device.name);
+    await withHeldDisks([log], async () => {
+      // The daemon would refuse the header of a copy. The state file has made all copies outdated.
+      if (contentOn(log).isCopy === true) await blankLog(log.number);
+      if (!(await withLockedTables(environment, reload))) throw deviceBusy(device.name);
+    });
     return [`its log is on ${log.path} now`];
   };
 }

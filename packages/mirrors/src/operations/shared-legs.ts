@@ -11,6 +11,7 @@ import { namesEachLeg } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
 import { type ProbedDevice, probeDevice, probeLeg } from '../devices/block-device.js';
+import { withHeldDisks } from '../devices/held-disks.js';
 import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
@@ -56,7 +57,7 @@ export async function changeSharedLegs(
     loseWrites: change.loseWrites === true,
   };
   if (change.dryRun === true) environment.out(`# clusterd would reload the tables of ${name} on all nodes\n`);
-  else await connect().request('legs', params, LEG_CHANGE_TIMEOUT_MS);
+  else await withHeldDisks([added], () => connect().request('legs', params, LEG_CHANGE_TIMEOUT_MS));
   const stays = declaration.legs.filter((path, i) => {
     const isOld = path === change.old || (remove !== null && found[i]?.leg?.identity === remove);
     return !isOld && (added === null || found[i]?.number !== added.number);

@@ -7,7 +7,7 @@ import type { Kernel } from '../kernel/kernel.js';
 import type { Mirror } from '../kernel/mirror.js';
 import type { Body } from '../kernel/thread.js';
 import { REGION_SECTORS } from '../parameters.js';
-import { LOG_NUMBER, MIRROR_NUMBER } from '../system/system.js';
+import { LOG_NUMBER, MIRROR_NUMBER, NO_ENTRY } from '../system/system.js';
 import { type Disk, DiskPath } from './disk.js';
 import { DmsetupError, type Done, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import { READS_NAME, ReadDevice } from './read-device.js';
@@ -49,6 +49,8 @@ export class Mapper {
   readonly #commands: { readonly body: Body<number>; readonly done: Done }[] = [];
   /** `remove --deferred` */
   readonly #doomed = new Set<DiskPath>();
+  /** Descriptors of commands. Those of the daemon keep no number here, which is harsher than Linux. */
+  readonly #opened = new Set<{ readonly number: string; readonly process: { readonly dead: boolean } }>();
   #loading: Table | null = null;
   #nextOuter: string | null = null;
   #sequence = 0;
@@ -114,9 +116,18 @@ export class Mapper {
     this.devices.delete(path.number);
   }
 
+  /** Keeps the device's number taken until the returned function is called, or the process dies. */
+  hold(number: string, process: { readonly dead: boolean }): () => Promise<void> {
+    if (!this.devices.has(number)) throw NO_ENTRY;
+    const descriptor = { number, process };
+    this.#opened.add(descriptor);
+    return async () => void this.#opened.delete(descriptor);
+  }
+
   /** A device gets the lowest number that is free, whichever disk had that before. */
   #add(major: number, attributes: Record<string, string>, disk: Disk | null): void {
-    const taken = [...this.devices.keys(), ...this.held, ...(this.reads?.held ?? [])];
+    const opened = [...this.#opened].flatMap(({ number, process }) => (process.dead ? [] : number));
+    const taken = [...this.devices.keys(), ...opened, ...this.held, ...(this.reads?.held ?? [])];
     let minor = 1;
     while (taken.includes(`${major}:${minor}`)) minor++;
     const number = attributes['dm/name'] === anchorName(MIRROR_NAME) ? LOG_NUMBER : `${major}:${minor}`;

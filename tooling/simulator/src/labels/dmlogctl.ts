@@ -139,6 +139,7 @@ export class Dmlogctl {
       sizeBytes: Number(path?.attributes['size'] ?? 0) * 512,
       holders: [...mapper.held, ...(mapper.reads?.held ?? [])].includes(number) ? [MIRROR_NAME] : [],
       content: path?.works === true ? { isLog: false, signatures: [] } : 'unreadable',
+      hold: async () => mapper.hold(number, this.#process),
     };
   }
 
