@@ -22,7 +22,12 @@ function planOf(order: string): CopyPlan {
 const seenAs = (letters: string): SeenLeg[] =>
   [...letters].map((health, at) => ({ health, deviceNumber: String(at) }) as SeenLeg);
 
-const IDLE = { endsEarlierIo: async () => true, canRead: async () => true, mayBeSuspending: () => false };
+const IDLE = {
+  endsEarlierIo: async () => true,
+  canRead: async () => true,
+  isPulled: async () => false,
+  mayBeSuspending: () => false,
+};
 
 it.each([
   ['the first leg works', 'AAA', 'AAA', '', true],
@@ -70,20 +75,30 @@ it.each([
 });
 
 it.each([
-  ['AAA', false],
-  ['RAA', null],
-])('a target that would be read before a source, and the letters %s', async (letters, isInSync) => {
+  ['the first leg works', 'AAA', {}, false],
+  ['the first leg has failed', 'RAA', {}, null],
+  ['a suspend waits, too', 'RAA', { mayBeSuspending: () => true }, false],
+  ['the target has a letter, too', 'RAD', {}, true],
+  ['the target was pulled', 'RAA', { isPulled: async (number: string) => number === '2' }, true],
+  [
+    'the first leg has no letter yet, and both were pulled',
+    'AAA',
+    { isPulled: async (number: string) => number !== '1' },
+    true,
+  ],
+  ['only the first leg was pulled', 'RAA', { isPulled: async (number: string) => number === '0' }, null],
+  ['no source is left', 'RRD', {}, null],
+])('a target that would be read before a source, where %s', async (_, letters, init, isInSync) => {
   const repeat = vi.fn();
-  const reads = new UncopiedReads({ ...IDLE, readLetters: async () => seenAs(letters), repeat });
+  const reads = new UncopiedReads({ ...IDLE, ...init, readLetters: async () => seenAs(letters), repeat });
   expect(reads.check(QUERY, planOf('sst'))).toBe(true);
   await vi.waitFor(() => expect(repeat).toHaveBeenCalledWith(QUERY));
   expect(reads.takeAnswer(QUERY.region)).toBe(isInSync);
 });
 
-it('leaves such a query to the log if a write or a suspend waits for it', () => {
+it('leaves such a query to the log if a write may wait for it', () => {
   const init = { ...IDLE, readLetters: vi.fn(), repeat: vi.fn() };
   expect(new UncopiedReads(init).check(QUERY, planOf('sst'), true)).toBe(false);
-  expect(new UncopiedReads({ ...init, mayBeSuspending: () => true }).check(QUERY, planOf('sst'))).toBe(false);
 });
 
 it('tests a leg once while the kernel repeats its query, and answers the last query', async () => {

@@ -693,4 +693,6 @@ export const STORY_SEEDS = [
   14_702_000_121,
   // The new disk of a `leg replace` is pulled before its wipe, and the old leg comes back.
   14_712_000_188,
+  // A hand-written table founds a cluster with its stale leg last. That leg and the first are pulled.
+  13_703_000_291,
 ];

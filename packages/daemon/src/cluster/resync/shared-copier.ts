@@ -1,4 +1,4 @@
-import { type CopyFailure, canRead } from '@dmlog/block-device/internal';
+import { type CopyFailure, canRead, hasLeftSysfs } from '@dmlog/block-device/internal';
 import type { ClusterEffects, Replica } from '@dmlog/cluster';
 import { type CopyPlan, idsOf, legsForResync, readsStaleLast, suitsCopier } from '@dmlog/legs/internal';
 import type { Effects } from '@dmlog/log';
@@ -103,6 +103,7 @@ export class SharedCopier implements ServedCopier {
       readLetters: legHealthReader(init.coordinator.devices.ask, host.uuid),
       endsEarlierIo,
       canRead,
+      isPulled: hasLeftSysfs,
       mayBeSuspending: () => copies.mayBeSuspending,
       repeat,
     });

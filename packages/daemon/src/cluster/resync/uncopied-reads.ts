@@ -1,5 +1,5 @@
 import { POLL_MS, sleep, withTimeout } from '@dmlog/base';
-import { type CopyPlan, readsStaleLast, type SeenLeg } from '@dmlog/legs/internal';
+import { type CopyPlan, type Leg, readsStaleLast, type SeenLeg } from '@dmlog/legs/internal';
 import { STATUS_MS_MAX } from '../../leg-health/end-check.js';
 import type { Query } from './held-queries.js';
 
@@ -8,6 +8,8 @@ interface UncopiedReadsInit {
   /** False: a leg hangs. */
   readonly endsEarlierIo: (deviceNumbers: readonly string[]) => Promise<boolean>;
   readonly canRead: (deviceNumber: string, offsetSectors: number) => Promise<boolean>;
+  /** Whether the disk is gone. The table keeps its number from going to another. */
+  readonly isPulled: (deviceNumber: string) => Promise<boolean>;
   /** A suspend waits for the query. */
   readonly mayBeSuspending: () => boolean;
   /** Has the kernel ask again. */
@@ -43,7 +45,7 @@ export class UncopiedReads {
    * @param mayBeForWrite "no" would send that write to the first leg alone, unless a leg has a letter.
    */
   check(query: Query, plan: CopyPlan, mayBeForWrite = false): boolean {
-    if (!readsStaleLast(plan) && (mayBeForWrite || this.#init.mayBeSuspending())) return false;
+    if (!readsStaleLast(plan) && mayBeForWrite) return false;
     this.#waiting = query;
     if (!this.#isChecking) void this.#answer(plan, mayBeForWrite);
     return true;
@@ -51,7 +53,7 @@ export class UncopiedReads {
 
   async #answer(plan: CopyPlan, mayBeForWrite: boolean): Promise<void> {
     this.#isChecking = true;
-    let isInSync = await (readsStaleLast(plan) ? this.#hasSource(plan) : this.#refuseOrPause());
+    let isInSync = await (readsStaleLast(plan) ? this.#hasSource(plan) : this.#answerOutOfOrder(plan));
     if (isInSync === false && mayBeForWrite)
       isInSync = (await this.#readLetters())?.every(({ health }) => health === 'A') ?? null;
     this.#isChecking = false;
@@ -60,12 +62,24 @@ export class UncopiedReads {
     this.#init.repeat(this.#waiting);
   }
 
-  /** False while the kernel would read the first leg. It asks again if that read fails. */
-  async #refuseOrPause(): Promise<false | null> {
-    const [first] = (await this.#readLetters()) ?? [];
+  /**
+   * For a table with a stale leg behind a source. Its place does not matter if it has a letter or was pulled. Otherwise
+   * the answer is false while the kernel would read the first leg: it asks again if that read fails.
+   */
+  async #answerOutOfOrder(plan: CopyPlan): Promise<boolean | null> {
+    const seen = (await this.#readLetters()) ?? [];
+    const stale: Leg[] = [];
+    for (const leg of plan.stale) if (await this.#mayServeRead(seen[plan.legs.indexOf(leg)])) stale.push(leg);
+    if (readsStaleLast({ ...plan, stale }) && (await this.#hasSource(plan)) === true) return true;
+    const [first] = seen;
     if (first === undefined || first.health === 'A') return false;
+    if (this.#init.mayBeSuspending()) return false;
     await sleep(POLL_MS.progress, { ref: false });
     return null;
+  }
+
+  async #mayServeRead(leg: SeenLeg | undefined): Promise<boolean> {
+    return leg === undefined || (leg.health === 'A' && !(await this.#init.isPulled(leg.deviceNumber)));
   }
 
   /**
