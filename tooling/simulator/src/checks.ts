@@ -59,7 +59,14 @@ export class Checks {
     this.#coverage = coverage;
     const membersOf = (machine: Device) => this.#membersOf(machine);
     this.lostWrites = new LostWrites(legs, machines, coverage, (region) =>
-      machines.some((one) => membersOf(one).some(({ state }) => state?.suspect.get(region) === true)),
+      machines.some(
+        (one) =>
+          membersOf(one).some(({ state }) => state?.suspect.get(region) === true) ||
+          this.replicasOf(one).some(
+            ({ mayHaveLostWrites, state }) =>
+              mayHaveLostWrites && state?.nodes.get(one.nodeId)?.marks.get(region) === true,
+          ),
+      ),
     );
     this.newLeg = new NewLeg(legs, machines);
     this.outcasts = parameters.clustered

@@ -17,7 +17,10 @@ export class LostWrites {
   /** By region: tables that were live at the loss. */
   readonly #blind = new Map<number, ReadonlySet<Mirror>>();
 
-  /** `isStale`: a group takes the region for in doubt, and tells its nodes that it is in sync. */
+  /**
+   * `isStale`: a group tells its nodes that the region is in sync, while it is suspect, or marked by a node that has
+   * learnt of the loss. If the daemon that got the error has died, the next one may learn of it under a later table.
+   */
   constructor(
     legs: Legs,
     devices: readonly Device[],

@@ -695,4 +695,6 @@ export const STORY_SEEDS = [
   14_712_000_188,
   // A hand-written table founds a cluster with its stale leg last. That leg and the first are pulled.
   13_703_000_291,
+  // Without failover: a daemon dies in a flush that loses a cache, and other nodes start before the legs are compared.
+  14_700_000_113,
 ];
