@@ -26,7 +26,6 @@ import { withStaleSecond } from '@dmlog/legs/internal';
 import { type ImageRecord, readImageRecord } from '@dmlog/log';
 import { isComplete, orderLegs } from '@dmlog/log/internal';
 import { withPluggedLegs } from '@dmlog/mirrors/internal';
-import { excuse } from '../excuses.js';
 import { SimulationFailure } from '../failure.js';
 import { EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
@@ -91,17 +90,12 @@ export class LegOperator {
     this.#former.delete(old);
   }
 
-  /** A table from before a replacement has founded the log. The mirror has its old disk again, copied whole. */
-  noteOldLegs(hosts: readonly Host[]): void {
+  /** A table from before a replacement must not found the log, and bring the old disk back. */
+  checkOldLegs(hosts: readonly Host[]): void {
     const record = hosts[0]?.record;
-    const { disks } = this.#site;
-    for (const [old, disk] of this.#former) {
-      if (!disks.includes(disk) || record?.devices.some(({ name }) => name === old.name) !== true) continue;
-      if (!excuse('old-founder')) throw new SimulationFailure('I6', `the mirror has ${old.name} again`);
-      disks[disks.indexOf(disk)] = old;
-      this.#former.delete(old);
-      if (old.state === 'plugged') for (const { mapper } of hosts) mapper.plug(old);
-    }
+    for (const [old, disk] of this.#former)
+      if (this.#site.disks.includes(disk) && record?.devices.some(({ name }) => name === old.name) === true)
+        throw new SimulationFailure('I6', `the mirror has ${old.name} again`);
   }
 
   /** A clustered mirror that has never started needs all its disks. */

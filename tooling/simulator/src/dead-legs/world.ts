@@ -296,7 +296,7 @@ export class LegWorld implements FaultSite {
     this.#badSectors?.repair();
     if (this.#faults.hasSource) await this.#reach(waiting, false);
     this.story?.('the operator repairs');
-    if (this.parameters.clustered) this.operator.noteOldLegs(hosts);
+    if (this.parameters.clustered) this.operator.checkOldLegs(hosts);
     for (const disk of disks) this.#faults.repair(disk);
     await this.#reach(
       () => this.#unfinished() ?? waiting() ?? this.#slowReads() ?? this.#growth?.left ?? null,
