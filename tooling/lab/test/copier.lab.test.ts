@@ -34,16 +34,8 @@ async function beginSlowCopy(table = rig.table('a', 'b')): Promise<void> {
 
 /** The sector cannot be read until it is written. */
 async function spoil(leg: Leg, sector: number): Promise<void> {
-  await rig.machine.run(
-    `dmsetup load ${leg} --table "0 ${rig.sectors} dust ${rig.machine.device(leg)} 0 512" && dmsetup resume ${leg}
-    dmsetup message ${leg} 0 addbadblock ${sector} && dmsetup message ${leg} 0 enable`,
-  );
-  expect(await canRead(leg)).toBe(false);
-}
-
-async function canRead(leg: Leg): Promise<boolean> {
-  const read = `dd if=/dev/mapper/${leg} of=/dev/null bs=1M iflag=direct && echo read`;
-  return (await rig.machine.run(read, { check: false })).stdout.includes('read');
+  await rig.spoil(leg, sector);
+  expect(await rig.canRead(leg)).toBe(false);
 }
 
 /** Regions of these MiB are dirty, and differ on the legs, as after writes that only reached the second. */
@@ -147,7 +139,7 @@ describe('after a power cut', () => {
     await spoil('a', 3 * 2048 + 100);
     await rig.machine.dmCreate('m', rig.table('a', 'b'));
     await rig.becomes('a b in sync');
-    expect(await canRead('a')).toBe(true);
+    expect(await rig.canRead('a')).toBe(true);
     expect(legsEqual(disks.a, disks.b)).toBe(true);
     expect(rig.singled.lines().filter(({ leg }) => leg === 'a')).toMatchObject([
       { level: 'warn', msg: expect.stringMatching(/^leg a could not read .* rewritten from b/) },
@@ -162,7 +154,7 @@ it('a new leg is built from two legs that each have a bad sector, and both are m
   await spoil('b', 7 * 2048 + 900);
   await rig.ctl('leg add m /dev/mapper/c --force');
   await rig.becomes('a c b in sync');
-  expect([await canRead('a'), await canRead('b')]).toEqual([true, true]);
+  expect([await rig.canRead('a'), await rig.canRead('b')]).toEqual([true, true]);
   expect(disks.c.read().equals(data)).toBe(true);
   expect([disks.a, disks.b].map((leg) => legsEqual(leg, disks.c))).toEqual([true, true]);
 });
@@ -213,7 +205,7 @@ it('a scrub goes on where it was stopped, and rewrites the bad sectors of each l
   expect(stdout).toMatch(
     /^m: resumes at 6 %.*\nm: unreadable sectors in 2 of its regions.*\nm: all legs are equal\n$/,
   );
-  expect([await canRead('a'), await canRead('b')]).toEqual([true, true]);
+  expect([await rig.canRead('a'), await rig.canRead('b')]).toEqual([true, true]);
   expect([disks.a, disks.b].map((leg) => leg.read().equals(data))).toEqual([true, true]);
   expect((await rig.machine.run('ls /var/lib/dmlog/scrub')).stdout).toBe('');
 });

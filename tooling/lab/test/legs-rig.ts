@@ -3,7 +3,14 @@ import { expect } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { guestProgram } from '../src/guest-program.js';
-import { type Disk, type Lab, type Machine, type Needs, parseMirrorStatus } from '../src/index.js';
+import {
+  type Disk,
+  type GuestProcess,
+  type Lab,
+  type Machine,
+  type Needs,
+  parseMirrorStatus,
+} from '../src/index.js';
 import { programPath } from '../src/programs.js';
 import { type Daemon, startSingled } from '../src/singled.js';
 import { BLOCK_BYTES, interleaved, type Share, Writer } from './block-writer.js';
@@ -122,6 +129,11 @@ export class Rig {
     return writer;
   }
 
+  /** Calls fsync on the mirror again and again. The process ends if one fails. */
+  startFsyncs(): Promise<GuestProcess> {
+    return this.machine.start("sh -c 'while sync /dev/mapper/m; do sleep 0.1; done'");
+  }
+
   /** Reads all of the mirror into the disk `copy`. */
   async readBack(): Promise<Disk> {
     const copy = this.machine.device('copy');
@@ -161,6 +173,17 @@ export class Rig {
   /** Each I/O of the leg takes so long. Needs dm-delay. */
   delay = (leg: DiskName, ms: number) =>
     this.#exchange(leg, `${this.#good(leg).replace('linear', 'delay')} ${ms}`);
+  /** These sectors cannot be read until they are written. Needs dm-dust. */
+  async spoil(leg: DiskName, ...sectors: number[]): Promise<void> {
+    await this.#exchange(leg, `${this.#good(leg).replace('linear', 'dust')} 512`);
+    const messages = [...sectors.map((sector) => `addbadblock ${sector}`), 'enable'];
+    await this.machine.run(messages.map((text) => `dmsetup message ${leg} 0 ${text}`).join(' && '));
+  }
+  /** Whether all of the leg can be read. */
+  async canRead(leg: DiskName): Promise<boolean> {
+    const read = `dd if=/dev/mapper/${leg} of=/dev/null bs=1M iflag=direct`;
+    return (await this.machine.run(read, { check: false })).code === 0;
+  }
   /** Another disk gets the leg's identity, as in a USB enclosure. */
   swap = (leg: DiskName, other: DiskName) => this.#exchange(leg, this.#good(other));
   heal = (leg: DiskName) => this.#exchange(leg, this.#good(leg));

@@ -16,3 +16,8 @@ export function seededRandom(seed: number): () => number {
 export function between(random: () => number, from: number, to: number): number {
   return from + Math.floor(random() * (to - from));
 }
+
+export function shuffled<T>(random: () => number, all: readonly T[]): T[] {
+  const drawn = all.map((item) => ({ item, lot: random() }));
+  return drawn.sort((x, y) => x.lot - y.lot).map(({ item }) => item);
+}
