@@ -143,7 +143,7 @@ export function interleaved(blocks: number, nodes: number, id: number, stride = 
  * Blocks of a leg that do not hold the last write that was acknowledged, nor a later one that was under way
  * when its machine died. If there is one, the log has lied. `writers` in the order of their starts.
  */
-export function lostWrites(leg: Disk, writers: readonly Writer[]): string[] {
+export function lostWrites(leg: Pick<Disk, 'read'>, writers: readonly Writer[]): string[] {
   const bytes = leg.read();
   const newest = new Map<number, string[]>();
   for (const writer of writers) writer.note(newest);
