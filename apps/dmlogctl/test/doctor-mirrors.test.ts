@@ -113,7 +113,13 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
     [{ files: { 'mirrors.d/m.toml': DECLARED, 'block/dm-0/size': '0' } }, /m is declared, and is down/],
   ],
   'half-made': [[{ attributes: 'L--w m-dmlog-writes\nL--w' }, /devices of m half made.* dmlogctl adjust m/]],
-  'leg-repair': [[withRepair({ isRunning: true }), /leg sda of m \(U\) had a read error.* leg replace m/]],
+  'leg-repair': [
+    [withRepair({ isRunning: true }), /leg sda of m \(U\) had a read error.* leg replace m/],
+    [
+      { log: { repairs: [{ leg: 'sdb', isRunning: true, repairedSectors: 0, lostSectors: 0 }] } },
+      /leg sdb of m \(U\) had a read error/,
+    ],
+  ],
   'sectors-lost': [
     [
       withRepair({ isRunning: true, lostSectors: 8, firstLostSector: 64 }),

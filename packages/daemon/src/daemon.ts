@@ -16,7 +16,7 @@ import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
 import { type DaemonConfig, STATE_DIR } from './config/schema.js';
 import { concurrentDmsetup, prepareShells } from './devices/dmsetup.js';
-import { hidesFailedLeg, queryDmsetup } from './devices/live-mirror.js';
+import { hidesFailedLeg, mayWriteLegs, queryDmsetup } from './devices/live-mirror.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, openStore } from './devices/store.js';
 import { commandEnded, DAEMON_TABLE_LOCK } from './devices/table-lock.js';
@@ -37,6 +37,7 @@ import { SavedMarks } from './logs/saved-marks.js';
 import { openRequestTransport } from './process/transport.js';
 import { openReadDevices, type ReadDevices } from './read-path/read-devices.js';
 import { ReadPaths } from './read-path/read-paths.js';
+import { MirrorRepairs } from './repair/mirror-repairs.js';
 import { Dispatcher } from './requests/dispatcher.js';
 import { lateCounts, lateInSync, latePairs } from './requests/late-values.js';
 import { askAgain, PendingRequests } from './requests/pending-requests.js';
@@ -105,6 +106,7 @@ class Daemon implements RunningDaemon {
   readonly #reloads: LocalReloads;
   readonly #failover: LegFailover | null;
   readonly #readPaths: ReadPaths;
+  readonly #repairs: MirrorRepairs;
   readonly #stateFiles: LegsDirectory | null;
   readonly #lostBlocks: LostBlocks;
   readonly #savedMarks: SavedMarks;
@@ -170,12 +172,23 @@ class Daemon implements RunningDaemon {
     const lostBlocks = new LostBlocks(config.stateDir ?? STATE_DIR, logger);
     this.#lostBlocks = lostBlocks;
     this.#savedMarks = new SavedMarks(config.stateDir ?? STATE_DIR, logger);
-    this.#readPaths = new ReadPaths({
+    const ask = parts.dmsetup ?? queryDmsetup;
+    const readDevices = parts.readSite ?? parts.readDevices;
+    this.#repairs = new MirrorRepairs({
       logs: this.#dispatcher.logs,
-      openReadAccess: () => parts.readSite ?? parts.readDevices ?? openReadDevices(config.runtimeDir),
+      holds: this.#dispatcher.holds,
+      ask,
+      mayUse: (legs) => readDevices?.mayUse(legs) ?? mayWriteLegs(legs),
       isPaused: () => this.#ticker.isPaused,
       state: this.#state,
       bytesPerSecond,
+      logger,
+    });
+    this.#readPaths = new ReadPaths({
+      logs: this.#dispatcher.logs,
+      openReadAccess: () => readDevices ?? openReadDevices(config.runtimeDir),
+      isPaused: () => this.#ticker.isPaused,
+      repairs: this.#repairs,
       hotRegionsMax: (regionBytes) => {
         const { lazyClearRegionsMax, hotBytesMax = 0 } = settings.read();
         return Math.min(lazyClearRegionsMax, Math.floor(hotBytesMax / regionBytes));
@@ -207,6 +220,7 @@ class Daemon implements RunningDaemon {
         send: sendLate,
         onTickNeeded: this.#ticker.start,
         stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),
+        onFailedRead: this.#repairs.beginIfReadable,
         onStartRefused: (uuid, reason) => this.#constructs.refusals.addStart(uuid, reason),
         checkHotWrites: (uuid) => this.#readPaths.checkHotWrites(uuid),
       }) ?? null;
@@ -221,7 +235,10 @@ class Daemon implements RunningDaemon {
     const run = reloads ? permitted(parts.dmsetup ?? concurrentDmsetup) : null;
     const tableLock = parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK;
     this.#reloads = new LocalReloads(run, logger, tableLock);
-    this.#failover = run === null || config.deadLegs === 'hold' ? null : openLegFailover(parts, logger);
+    this.#failover =
+      run === null || config.deadLegs === 'hold'
+        ? null
+        : openLegFailover(parts, logger, this.#repairs.beginLater);
     this.#stateFiles = openLegsDirectory(config, this.#failover !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
     const served = () => [...logs.entries()].map(([, log]) => log);
@@ -251,7 +268,7 @@ class Daemon implements RunningDaemon {
         again,
         onTableNeeded: this.#reloads.want,
         failover: this.#failover,
-        survivorProbe: { ask: parts.dmsetup ?? queryDmsetup, flush: (parts.legDevices ?? SEARCH).flush },
+        survivorProbe: { ask, flush: (parts.legDevices ?? SEARCH).flush },
         commandEnded: () => commandEnded(tableLock),
         legsDirectory: this.#stateFiles,
         savedMarks: this.#savedMarks,
@@ -281,6 +298,7 @@ class Daemon implements RunningDaemon {
     const onRestored = (log: Served): void => {
       this.#ticker.start();
       this.#readPaths.restored(log);
+      this.#repairs.restored(log.name.uuid);
     };
     this.#lostLogs = hasOwnDevices
       ? new LostLogs({
@@ -400,9 +418,12 @@ class Daemon implements RunningDaemon {
   }
 
   status(): DaemonStatus {
-    const logs = [...this.#dispatcher.logs.entries()].map(([, served]) =>
-      statusOf(served, this.#health, this.#readPaths.statusOf(served), this.#lostBlocks.of(served.name.uuid)),
-    );
+    const logs = [...this.#dispatcher.logs.entries()].map(([, served]) => {
+      const { uuid } = served.name;
+      const repairs = this.#repairs.of(uuid)?.status ?? [];
+      const parts = { ...this.#readPaths.statusOf(served), ...(repairs.length > 0 && { repairs }) };
+      return statusOf(served, this.#health, parts, this.#lostBlocks.of(uuid));
+    });
     return {
       version: manifest.version,
       pid: process.pid,
@@ -442,6 +463,7 @@ class Daemon implements RunningDaemon {
       pending: this.#pending,
       ticker: this.#ticker,
       readPaths: this.#readPaths,
+      holds: this.#dispatcher.holds,
       boost: this.#boost,
       isStopping: () => this.#stopping !== null,
       hasLastWrites: () => this.#cluster?.hasLastWrites() === true,
@@ -488,8 +510,15 @@ class Daemon implements RunningDaemon {
   }
 
   #closeParts(): void {
-    for (const part of [this.#cluster, this.#reloads, this.#failover, this.#readPaths, this.#health])
-      part?.close();
+    const parts = [
+      this.#cluster,
+      this.#reloads,
+      this.#failover,
+      this.#readPaths,
+      this.#repairs,
+      this.#health,
+    ];
+    for (const part of [...parts, this.#dispatcher.holds]) part?.close();
   }
 
   #dispatchTotals(): Record<string, number> {

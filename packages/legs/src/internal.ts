@@ -49,7 +49,6 @@ export {
 } from './failover/legs.js';
 export {
   hasSameDevices,
-  legsWithout,
   recordOfDrop,
   situationOfOne,
   withFirstAlone,

@@ -29,9 +29,6 @@ const log = async () => (await nodes[0].singled.status()).logs[0];
 const legs = async () => (await log())?.legs?.map(({ name, state }) => `${name} ${state}`);
 const limit = (resyncRateMax: number) => onAll((rig) => rig.singled.set({ resyncRateMax }));
 const whole = (...names: Leg[]) => expect.poll(legs, SLOW).toEqual(names.map((name) => `${name} complete`));
-const spoil = ({ machine, sectors }: Rig, leg: Leg, sector: number) =>
-  machine.run(`dmsetup load ${leg} --table "0 ${sectors} dust ${machine.device(leg)} 0 512" && dmsetup resume ${leg}
-    dmsetup message ${leg} 0 addbadblock ${sector} && dmsetup message ${leg} 0 enable`);
 
 beforeAll(async () => {
   disks.a.randomize(1);
@@ -62,8 +59,8 @@ describe('a rebuild in a cluster', () => {
 
   it('takes each block from a leg that can read it', async () => {
     const data = disks.a.read();
-    await onAll((rig) => spoil(rig, 'a', 7 * 2048 + 8));
-    await onAll((rig) => spoil(rig, 'b', 7 * 2048 + 900));
+    await onAll((rig) => rig.spoil('a', 7 * 2048 + 8));
+    await onAll((rig) => rig.spoil('b', 7 * 2048 + 900));
     await limit(0);
     await nodes[0].ctl('leg add m /dev/mapper/c --force');
     await whole('a', 'c', 'b');
@@ -82,7 +79,7 @@ describe('a rebuild in a cluster', () => {
     await nodes[0].ctl('leg remove m /dev/mapper/c');
     await whole('a', 'b');
     disks.c.randomize(3);
-    for (const leg of ['a', 'b'] as const) await onAll((rig) => spoil(rig, leg, 5000));
+    for (const leg of ['a', 'b'] as const) await onAll((rig) => rig.spoil(leg, 5000));
     await nodes[0].ctl('leg add m /dev/mapper/c --force');
     await whole('a', 'c', 'b');
     expect(regionsThatDiffer(disks.a, disks.c, 4096, 4096)).toEqual([625]);
@@ -143,4 +140,24 @@ describe('a rebuild in a cluster', () => {
     expect(lostWrites(disks.c, writers)).toEqual([]);
     expect(legsEqual(disks.b, disks.c)).toBe(true);
   });
+});
+
+it('rewrites a sector that a read has met, without direct reads or fencing', async () => {
+  const [first, second] = nodes;
+  // Any node may make the copy, but only this node's write would mend a sector that dm-dust has spoilt.
+  await second.ctl('down m');
+  // The return of a leg would copy all that is dirty.
+  await first.heal('a');
+  await whole('b', 'a', 'c');
+  await first.ctl('flush');
+  await expect.poll(async () => (await log())?.dirtyCount, SLOW).toBe(0);
+  const data = disks.b.read();
+  await first.spoil('b', 20_001);
+  await first.machine.run('dd if=/dev/mapper/m of=/dev/null bs=1M iflag=direct');
+  const repairs = async () => ((await first.singled.status()) as DaemonStatus).logs[0]?.repairs;
+  await expect
+    .poll(repairs, SLOW)
+    .toContainEqual({ leg: 'b', isRunning: false, repairedSectors: 8, lostSectors: 0 });
+  expect(await first.canRead('b')).toBe(true);
+  expect([disks.b, disks.c].map((leg) => leg.read().equals(data))).toEqual([true, true]);
 });

@@ -302,7 +302,11 @@ export const SHORT_END_CHECK = change(
 );
 
 /** A daemon takes over a repair only from the order of the read path's legs. */
-export const UNKEPT_REPAIRS = change('daemon/src/read-path/read-path.ts', 'this.#repairs.keep();', '');
+export const UNKEPT_REPAIRS = change(
+  'daemon/src/repair/repairs.ts',
+  'legs.join() !== this.#kept.join()',
+  'false',
+);
 
 /** A leg without a copy of the log is reported once, and not at each first write that it misses. */
 export const SINGLE_COPY_REPORT = change(

@@ -63,7 +63,7 @@ export const STALE_SHARED_LEGS_LAST = change(
 
 export const UNREPAIRED_FIRST_LEG = change(
   'daemon/src/local-failover/table-starts.ts',
-  'mirror.facts.unread.push(first);',
+  'this.#init.onFailedRead(mirror.uuid, first);',
   ';',
 );
 

@@ -697,4 +697,6 @@ export const STORY_SEEDS = [
   13_703_000_291,
   // Without failover: a daemon dies in a flush that loses a cache, and other nodes start before the legs are compared.
   14_700_000_113,
+  // Without direct reads: bad sectors are rewritten, and later a leg can read nothing and still passes a flush.
+  15_109_000_003,
 ];

@@ -1,3 +1,4 @@
+import { repairsOf } from '../status/log-facts.js';
 import type { DeclaredMirror, DeviceFault, LogStatus } from '../status/schema.js';
 import { downTroubles, faultPlace, faultTroubles, isDown } from '../wording/faults.js';
 import { copyName, copyTrouble, lostBlockTroubles } from '../wording/leg-troubles.js';
@@ -56,8 +57,8 @@ export function* repairChanges(before: LogStatus | null, now: LogStatus): Iterab
     before.lostBlocks?.some((block) => block.sector === sector) !== true;
   for (const { what, advice } of lostBlockTroubles({ ...now, lostBlocks: now.lostBlocks?.filter(isNew) }))
     yield { event: 'sectors-lost', message: `${what}; ${advice}` };
-  for (const { leg, isRunning, repairedSectors, lostSectors } of now.reads?.repairs ?? []) {
-    const old = before.reads?.repairs.find((repair) => repair.leg === leg);
+  for (const { leg, isRunning, repairedSectors, lostSectors } of repairsOf(now)) {
+    const old = repairsOf(before).find((repair) => repair.leg === leg);
     if (isRunning && old?.isRunning !== true)
       yield {
         event: 'read-failed',

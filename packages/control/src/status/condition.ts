@@ -1,4 +1,4 @@
-import { knowsRegions, missingCopiesOf, missingOf } from './log-facts.js';
+import { knowsRegions, missingCopiesOf, missingOf, repairsOf } from './log-facts.js';
 import type { LogStatus } from './schema.js';
 
 /** The health of a mirror, as a short text for the operator. */
@@ -39,7 +39,7 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   // After a reconnect the daemon reloads the table by itself.
   if ((needsTable ?? 'reconnected') !== 'reconnected') return bad('in doubt');
   if (log.reads?.failure !== undefined) return bad('I/O waits');
-  if (log.lostBlocks !== undefined || log.reads?.repairs.some(({ lostSectors }) => lostSectors > 0))
+  if (log.lostBlocks !== undefined || repairsOf(log).some(({ lostSectors }) => lostSectors > 0))
     return bad('sectors lost');
   if (missingCopiesOf(log).length > 0) return bad('log copy missing');
   const [fault] = log.deviceFaults ?? [];
@@ -52,5 +52,5 @@ function delayOf(log: LogStatus): Condition | null {
   if (cluster !== undefined && cluster.phase !== 'active') return busy('joining');
   if (cluster !== undefined && cluster.staleCount + cluster.givenUpCount > 0) return busy('in doubt');
   if (knowsRegions(log) && log.inSyncCount < log.regionCount) return busy('copying');
-  return log.reads?.repairs.some(({ isRunning }) => isRunning) ? busy('repairing') : null;
+  return repairsOf(log).some(({ isRunning }) => isRunning) ? busy('repairing') : null;
 }

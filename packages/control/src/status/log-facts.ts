@@ -5,7 +5,7 @@
 
 import { SECTOR_BYTES } from '@dmlog/base';
 import type { LegStatus } from './legs.js';
-import type { DaemonStatus, LogCopyStatus, LogStatus } from './schema.js';
+import type { DaemonStatus, LogCopyStatus, LogStatus, RepairStatus } from './schema.js';
 
 /**
  * Whether a log's region counts are valid. A node that does not take part in a clustered log (no quorum, not
@@ -85,3 +85,8 @@ export function progressOf(before: DaemonStatus, now: DaemonStatus, seconds: num
     }),
   );
 }
+
+export const repairsOf = ({
+  repairs,
+  reads,
+}: Pick<LogStatus, 'repairs' | 'reads'>): readonly RepairStatus[] => repairs ?? reads?.repairs ?? [];

@@ -149,6 +149,7 @@ export const ReadsStatus = z.object({
   why: z.string().optional(),
   /** Why the daemon cannot change the path. */
   failure: z.string().optional(),
+  /** The same as the log's `repairs`. */
   repairs: z.array(RepairStatus),
 });
 export type ReadsStatus = z.infer<typeof ReadsStatus>;
@@ -245,6 +246,8 @@ export const LogStatus = z.object({
   lostBlocks: z.array(z.object({ sector: Count, sectors: Count })).optional(),
   /** Marks of regions that lazy clear still kept dirty: none of them cost a write, or a message. */
   lazyHits: Count.default(0),
+  /** The legs that have failed a read. Absent: none, or an older daemon, which has only `reads.repairs`. */
+  repairs: z.array(RepairStatus).optional(),
   /** Of mirrors with direct reads only. */
   reads: ReadsStatus.optional(),
   /** Of mirrors with direct writes only. */

@@ -3,7 +3,7 @@
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import type { Condition } from '../status/condition.js';
 import type { LegStatus } from '../status/legs.js';
-import { formatTime, knowsRegions, regionsLacked } from '../status/log-facts.js';
+import { formatTime, knowsRegions, regionsLacked, repairsOf } from '../status/log-facts.js';
 import type { LogStatus, RepairStatus } from '../status/schema.js';
 import type { Column } from './columns.js';
 
@@ -50,7 +50,7 @@ export function legRowsOf(log: LogStatus, kernelLegs: readonly KernelLeg[] = [])
 
 function recordedRow(log: LogStatus, leg: LegStatus, kernelLegs: readonly KernelLeg[]): LegRow {
   const name = leg.name || leg.deviceNumber || '?';
-  const repair = log.reads?.repairs.find((each) => each.leg === name || each.leg === leg.deviceNumber);
+  const repair = repairsOf(log).find((each) => each.leg === name || each.leg === leg.deviceNumber);
   // The number of a missing leg may be another disk's by now.
   const trouble = leg.state === 'missing' ? null : troubleOf(log, leg, kernelLegs);
   const isKnown = trouble === null && knowsRegions(log);

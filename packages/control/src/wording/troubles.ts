@@ -1,4 +1,4 @@
-import { titleOf } from '../status/log-facts.js';
+import { repairsOf, titleOf } from '../status/log-facts.js';
 import type { LogStatus } from '../status/schema.js';
 import { type DeviceTrouble, outageText } from './advice.js';
 import { faultTroubles } from './faults.js';
@@ -31,19 +31,21 @@ function missingDevices(log: LogStatus, argument?: string): DeviceTrouble[] {
  */
 export function readTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
   const { reads } = log;
-  if (reads === undefined || log.state !== 'live') return [];
+  if (log.state !== 'live') return [];
   const name = titleOf(log);
-  const found = reads.repairs.flatMap(({ leg, isRunning, lostSectors, firstLostSector }): DeviceTrouble[] => {
-    if (lostSectors > 0) {
-      const what = `${lostSectors} sectors of ${name} cannot be read from any leg, starting at sector ${firstLostSector}`;
-      const advice = 'rewrite them through the mirror, from a backup if you can';
-      return [{ code: 'sectors-lost', isBad: true, what, advice }];
-    }
-    const what = `leg ${leg} of ${name} had a read error, and the daemon is scanning it for bad sectors`;
-    const advice = `check that disk's health; if it is failing: dmlogctl leg replace ${argument} <old> <new>`;
-    return isRunning ? [{ code: 'leg-repair', isBad: false, what, advice }] : [];
-  });
-  if (reads.failure === undefined) return found;
+  const found = repairsOf(log).flatMap(
+    ({ leg, isRunning, lostSectors, firstLostSector }): DeviceTrouble[] => {
+      if (lostSectors > 0) {
+        const what = `${lostSectors} sectors of ${name} cannot be read from any leg, starting at sector ${firstLostSector}`;
+        const advice = 'rewrite them through the mirror, from a backup if you can';
+        return [{ code: 'sectors-lost', isBad: true, what, advice }];
+      }
+      const what = `leg ${leg} of ${name} had a read error, and the daemon is scanning it for bad sectors`;
+      const advice = `check that disk's health; if it is failing: dmlogctl leg replace ${argument} <old> <new>`;
+      return isRunning ? [{ code: 'leg-repair', isBad: false, what, advice }] : [];
+    },
+  );
+  if (reads?.failure === undefined) return found;
   const what = `the daemon cannot change the read path of ${name}, so its I/O may wait: ${reads.failure}`;
   return [
     ...found,

@@ -9,7 +9,7 @@ import type { Served } from '../requests/served.js';
 export function statusOf(
   served: Served,
   health: HealthWatch | null,
-  paths: Pick<LogStatus, 'reads' | 'hot'> = {},
+  paths: Pick<LogStatus, 'reads' | 'hot' | 'repairs'> = {},
   lostBlocks: LogStatus['lostBlocks'] = [],
 ): LogStatus {
   const { log, name, counters, failedLog, logCopies, copier, shared } = served;

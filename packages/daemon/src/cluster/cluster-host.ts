@@ -126,6 +126,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
         isReloading: () => reloader?.isReloading(host) === true,
         canCopy: () => host.table?.copier?.isAble === true,
         stopDirectReads: () => daemon.stopDirectReads(host.uuid),
+        onFailedRead: daemon.onFailedRead,
         logger,
       });
     },

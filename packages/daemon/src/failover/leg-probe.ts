@@ -126,3 +126,9 @@ export class LegProbe<Found> {
     this.#verdicts.delete(id);
   }
 }
+
+/** Called for a leg that has failed a read in the mirror with the log `uuid`, and may have bad sectors. */
+export type FailedReadListener = (
+  uuid: string,
+  leg: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>,
+) => void;

@@ -1,18 +1,9 @@
 /** Corrects an open mirror whose table has a stale or failing leg first. */
 
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
-import {
-  failedInTable,
-  hasSameDevices,
-  inReadOrder,
-  legsOfRecord,
-  legsWithout,
-  type SeenLeg,
-  without,
-  withStaleSecond,
-} from '@dmlog/legs/internal';
+import { inReadOrder, type Leg, legsOfRecord, without, withStaleSecond } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
-import { isComplete } from '@dmlog/log/internal';
+import { isComplete, sourceFirst } from '@dmlog/log/internal';
 import { byLabels, type LegSearch, requireSameDisks } from '../failover/leg-search.js';
 import { putBack, putFirst, reloadWithLegs, surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
@@ -64,21 +55,20 @@ export async function planCompleteFirst(
 }
 
 /**
- * Reorders the legs so that those which only failed a read come last. A disk log takes the event of that read
- * for lost writes, so direct reads and their repairs need a reload, and so does a labelled mirror. Null: no
- * reload is needed, or none would help.
+ * The legs for the table after a failed read, with the `unread` ones last. The kernel would never read those again,
+ * and a disk log takes the event for lost writes. Null: no reload would help, or a core log would copy everything.
  */
 export async function withUnreadLast(
   search: LegSearch,
   mirror: WatchedMirror,
-  seen: readonly SeenLeg[],
+  unread: readonly Leg[],
 ): Promise<RecordedLeg[] | null> {
-  const { recorded, hasDirectReads, labelled, logDevice, facts } = mirror;
-  if (recorded === null || logDevice === null || (hasDirectReads !== true && labelled === undefined))
-    return null;
-  const unread = hasSameDevices(recorded, seen) ? failedInTable(seen, false) : [];
-  const legs = legsWithout(recorded, unread, 0)?.used ?? [];
+  const { recorded, logDevice, failures } = mirror;
+  if (recorded === null || logDevice === null || unread.length === 0) return null;
+  const { used } = legsOfRecord(recorded);
+  // If each leg has a bad sector, the kernel fails all reads.
+  const areAllSound = used.every(isComplete) && failures.unsound.length === 0;
+  const legs = sourceFirst(without(used, unread), isComplete) ?? (areAllSound ? used : []);
   if (legs[0] === undefined || (await failsTest(mirror, legs[0], search))) return null;
-  facts.unread.push(...unread);
-  return [...legs, ...without(legsOfRecord(recorded).used, legs)];
+  return [...legs, ...without(used, legs)];
 }

@@ -28,7 +28,7 @@ import { hidesFailures } from '../devices/mirror-events.js';
 import type { findLiveMirror } from '../devices/quick-commands.js';
 import { withDaemonLock } from '../devices/table-lock.js';
 import { LegMachine } from '../failover/leg-machine.js';
-import { failingLegs } from '../failover/leg-probe.js';
+import { type FailedReadListener, failingLegs } from '../failover/leg-probe.js';
 import { byLabels, type LegSearch } from '../failover/leg-search.js';
 import { logAdded, logDropped } from '../failover/messages.js';
 import {
@@ -60,6 +60,7 @@ export interface ChangerParts {
   readonly lock: TableLock;
   /** Finds the mirror's device sooner than a list of all tables does. */
   readonly findLive?: typeof findLiveMirror | undefined;
+  readonly onFailedRead: FailedReadListener;
   readonly logger: Logger;
 }
 
@@ -291,8 +292,10 @@ export class LegChanger {
     seen: readonly SeenLeg[],
     onNoFailure: (() => void) | null,
   ): Promise<RetryMs> {
-    const { run, search } = this.#parts;
-    const legs = await withUnreadLast(search, mirror, seen);
+    const { run, search, onFailedRead } = this.#parts;
+    const unread = hidesFailures(device.lines) ? [] : unreadLegsOf(mirror, seen);
+    for (const leg of unread) onFailedRead(mirror.uuid, leg);
+    const legs = await withUnreadLast(search, mirror, unread);
     if (legs === null) onNoFailure?.();
     if (legs === null && mirror.hasDroppedLog !== true) return null;
     const reload: Reload = (verify) =>
@@ -342,5 +345,11 @@ export class LegChanger {
     });
   }
 }
+
+/** For a table in which no leg has failed a write. */
+const unreadLegsOf = ({ recorded }: WatchedMirror, seen: readonly SeenLeg[]): Leg[] =>
+  recorded !== null && hasSameDevices(recorded, seen)
+    ? legsAt(legsOfRecord(recorded).used, failedInTable(seen, false))
+    : [];
 
 const reportOf = (recorded: RecordedLegs): Report => emptyReport(keyOf(legsOfRecord(recorded)));

@@ -8,6 +8,7 @@ import { findLiveMirror, withQuickCommands } from '../devices/quick-commands.js'
 import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
 import { permitted } from '../devices/table-permits.js';
 import type { DmsetupPair } from '../failover/block-stale-start.js';
+import type { FailedReadListener } from '../failover/leg-probe.js';
 import { type LegSearch, SEARCH } from '../failover/leg-search.js';
 import { deviceOf, readLegHealth } from '../failover/tables.js';
 import type { ChangerParts } from './leg-changer.js';
@@ -22,6 +23,7 @@ interface FailoverParts extends Pick<ChangerParts, 'findLive'> {
    */
   readonly duringResume?: DmsetupPair;
   readonly lock?: TableLock | undefined;
+  readonly onFailedRead?: FailedReadListener;
 }
 
 /**
@@ -41,15 +43,21 @@ export class LegFailover {
     run: Dmsetup,
     logger: Logger,
     search: LegSearch = SEARCH,
-    { duringResume = { ask: run, act: run }, lock = NO_TABLE_LOCK, findLive }: FailoverParts = {},
+    {
+      duringResume = { ask: run, act: run },
+      lock = NO_TABLE_LOCK,
+      findLive,
+      onFailedRead = () => {},
+    }: FailoverParts = {},
   ) {
-    this.#parts = { run, search, lock, findLive, logger };
+    this.#parts = { run, search, lock, findLive, onFailedRead, logger };
     this.duringResume = duringResume;
     this.#logger = logger;
     this.starts = new TableStarts({
       dmsetup: duringResume,
       search,
       resumed: (mirror) => this.resumed(mirror),
+      onFailedRead,
       isClosed: () => this.#isClosed,
       logger,
     });
@@ -152,13 +160,16 @@ export function openLegFailover(
     readonly legDevices?: LegSearch;
   },
   logger: Logger,
+  onFailedRead: FailedReadListener,
 ): LegFailover {
   const search = legDevices ?? (openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false });
-  if (dmsetup !== undefined) return new LegFailover(permitted(dmsetup), logger, search, { lock: tableLock });
+  if (dmsetup !== undefined)
+    return new LegFailover(permitted(dmsetup), logger, search, { lock: tableLock, onFailedRead });
   const duringResume = { ask: serialDmsetup(), act: permitted(concurrentDmsetup) };
   return new LegFailover(withQuickCommands(permitted(serialDmsetup())), logger, search, {
     duringResume,
     findLive: findLiveMirror,
     lock: DAEMON_TABLE_LOCK,
+    onFailedRead,
   });
 }

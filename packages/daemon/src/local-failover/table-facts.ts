@@ -40,11 +40,6 @@ export class TableFacts {
    * daemon.
    */
   inherited: RecordedLegs | null = null;
-  /**
-   * Device numbers of legs that have failed a read, until the read path takes them. Not kept for the next
-   * daemon.
-   */
-  readonly unread: string[] = [];
   /** The next daemon gets only `isOnRecord`, and only of a table that has to be replaced. */
   former: FormerTable;
   /** This table has met a write since its refusal, or under an earlier daemon may have. */

@@ -6,6 +6,7 @@ import { type DiskLog, type RecordedLegs, readImageRecord, type SyncMode } from 
 import { type ImageDoubt, type ImageSubject, isCopying, wholeLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import { type DmsetupPair, stopStart } from '../failover/block-stale-start.js';
+import type { FailedReadListener } from '../failover/leg-probe.js';
 import type { LegSearch } from '../failover/leg-search.js';
 import { surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop } from './held-table.js';
@@ -18,6 +19,7 @@ interface TableStartsInit {
   readonly search: LegSearch;
   /** Has the failover watch the table, or replace it. */
   readonly resumed: (mirror: WatchedMirror) => void;
+  readonly onFailedRead: FailedReadListener;
   readonly isClosed: () => boolean;
   readonly logger: Logger;
 }
@@ -201,8 +203,8 @@ export class TableStarts {
 
   /** The probe may have met only a bad sector. No program's read finds that once another leg is first. */
   #demoteUnread(mirror: WatchedMirror, doubt: ImageDoubt, { devices = [] }: ImageSubject): void {
-    const first = devices[0]?.deviceNumber;
-    if (doubt.rightFirst !== undefined && first != null) mirror.facts.unread.push(first);
+    const [first] = devices;
+    if (doubt.rightFirst !== undefined && first !== undefined) this.#init.onFailedRead(mirror.uuid, first);
     this.#demote(mirror, doubt);
   }
 

@@ -35,7 +35,6 @@ export interface WatchedMirror {
   readonly logDevice: string | null;
   /** Absent: the legs have no labels. */
   readonly labelled?: LabelledLegs | undefined;
-  readonly hasDirectReads?: boolean;
   readonly isLive: boolean;
   readonly isInSync: boolean;
   /** The table says `nosync`. */

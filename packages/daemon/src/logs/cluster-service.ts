@@ -3,6 +3,7 @@
 import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import type { DaemonConfig } from '../config/schema.js';
+import type { FailedReadListener } from '../failover/leg-probe.js';
 import type { LateReply } from '../requests/served.js';
 import type { CopyLimits } from '../resync/copy-limits.js';
 import type { LostBlocks } from '../resync/lost-blocks.js';
@@ -30,6 +31,8 @@ export interface ClusterDaemon {
   readonly onTickNeeded: () => void;
   /** Resolves when no read of the mirror with this log reaches a leg directly. */
   readonly stopDirectReads: (uuid: string) => Promise<void>;
+  /** Absent: only direct reads lead to a repair. */
+  readonly onFailedRead?: FailedReadListener;
   /** The mirror was removed during its start. Its log is gone, so the daemon's status keeps the reason. */
   readonly onStartRefused: (uuid: string, reason: string) => void;
   /** Resolves when that log knows of each leg that has failed a hot write. */

@@ -88,6 +88,7 @@ export class ServedLog implements Served, IoTable {
   readonly legs: Legs | null;
   readonly copier: Copier | undefined;
   readonly reads: LocalReads | undefined;
+  readonly repairable: LocalReads;
   readonly hot: LocalWrites | undefined;
   readonly #start: LabelledStart | null;
   readonly #guards: RequestGuards;
@@ -191,8 +192,8 @@ export class ServedLog implements Served, IoTable {
       logger: init.logger,
       ...serving,
     });
-    this.reads =
-      this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
+    this.repairable = new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
+    this.reads = this.parameters.directReads && this.repairable;
     this.hot =
       this.parameters.directWrites &&
       new LocalWrites({

@@ -165,15 +165,15 @@ function legDetails(metrics: Metrics, take: () => DaemonStatus): void {
   );
   const labels = ['uuid', 'luid', 'name', 'leg'];
   const ofRepairs = (field: 'repairedSectors' | 'lostSectors') => () =>
-    take().logs.flatMap(({ uuid, luid, dmName, reads }) =>
-      (reads?.repairs ?? []).map((repair) => ({
+    take().logs.flatMap(({ uuid, luid, dmName, repairs = [] }) =>
+      repairs.map((repair) => ({
         labels: { uuid, luid, name: dmName ?? '', leg: repair.leg },
         value: repair[field],
       })),
     );
   metrics.labelledCounter(
     'dmlog_leg_repaired_sectors_total',
-    'Sectors that a leg could not read, and that were rewritten from another. Only after a failed direct read.',
+    'Sectors that a leg could not read, and that were rewritten from another.',
     labels,
     ofRepairs('repairedSectors'),
   );

@@ -1,17 +1,23 @@
-import { openLegs, type Range } from '@dmlog/block-device/internal';
+import { type LegPlace, openLegs, type Range } from '@dmlog/block-device/internal';
 import { staleInTable } from '@dmlog/legs/internal';
 import { type DirtyLog, DiskLog, type RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { ServedLegs } from '../local-failover/served-legs.js';
-import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../requests/served.js';
+import type {
+  DirectReads,
+  ReadVerdict,
+  RepairableLegs,
+  Rewrite,
+  ServedCounters,
+} from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
-import { regionsOf, survivorsOf, unsure, verdictOf } from './verdict.js';
+import { legsOf, regionsOf, survivorsOf, unsure, verdictOf } from './verdict.js';
 
 const isRebuiltFromFirst = ({ devices, inTable }: RecordedLegs): boolean =>
   inTable > 1 && devices.every((leg, at) => isComplete(leg) === (at === 0));
 
-/** Serves the read path of a local mirror with what its log knows. */
-export class LocalReads implements DirectReads {
+/** Serves the read path and the repairs of a local mirror with what its log knows. */
+export class LocalReads implements DirectReads, RepairableLegs {
   readonly #log: DirtyLog;
   readonly #mirror: ServedLegs;
   readonly #counters: ServedCounters;
@@ -24,8 +30,8 @@ export class LocalReads implements DirectReads {
     this.#counters = counters;
   }
 
-  takeUnreadLegs(): readonly string[] {
-    return this.#mirror.facts.unread.splice(0);
+  completeLegs(): readonly LegPlace[] | null {
+    return legsOf(this.verdict());
   }
 
   verdict(): ReadVerdict {
@@ -118,7 +124,6 @@ export class LocalReads implements DirectReads {
   }
 
   #isComplete(deviceNumber: string): boolean {
-    const verdict = this.verdict();
-    return verdict.kind === 'legs' && verdict.legs.some((leg) => leg.deviceNumber === deviceNumber);
+    return this.completeLegs()?.some((leg) => leg.deviceNumber === deviceNumber) === true;
   }
 }

@@ -7,12 +7,11 @@ import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
 import { EarlyCooling } from '../hot-extents/early-cooling.js';
 import { HotPath, type HotPathInit } from '../hot-extents/hot-path.js';
+import type { MirrorRepairs } from '../repair/mirror-repairs.js';
 import type { LateReply, Served } from '../requests/served.js';
-import { type RuntimeState, sharedRecord } from '../state/runtime-state.js';
 import { followMirror } from './outer-device.js';
 import { CLOSED, demotedIn, hasLegs, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
 import type { ReadDevices } from './read-devices.js';
-import { Repairs } from './repairs.js';
 
 const EAGER_POLLS = 250;
 /** A table that the kernel has refused, as when it names a pulled disk, is loaded again after this time. */
@@ -25,9 +24,7 @@ export interface ReadPathInit extends Pick<HotPathInit, 'hotRegionsMax' | 'onTic
   readonly tables: () => readonly Served[];
   /** Another process may be about to take over, so nothing begins. */
   readonly isPaused: () => boolean;
-  /** Limits the search for bad sectors. 0: no limit. */
-  readonly bytesPerSecond: () => number;
-  readonly state: RuntimeState | null;
+  readonly repairs: MirrorRepairs;
   readonly reply: LateReply;
   /** The mirror has no such table any more. */
   readonly onEnded: () => void;
@@ -44,7 +41,6 @@ export class ReadPath {
   readonly #init: ReadPathInit;
   readonly #shell: ReturnType<ReadDevices['openShell']>;
   readonly #keys: { readonly uuid: string }[];
-  readonly #repairs: Repairs;
   readonly #hot: HotPath;
   readonly #cooling = new EarlyCooling();
   /** As of the last poll, or of the command under way. Only this class makes a path direct. */
@@ -53,8 +49,6 @@ export class ReadPath {
   /** Logs that are about to get a suspend or a resume. */
   readonly #changing = new Set<Served>();
   #whenNotDirect: (() => void)[] = [];
-  /** Requests that wait for the end of a rewrite. Null: none is under way. */
-  #afterRewrite: (() => void)[] | null = null;
   /** The event count of the read device when its letters were read last. Null: they never were. */
   #events: number | null = null;
   /** A leg has failed a read under the live table. The kernel does not read it again before the next one. */
@@ -62,7 +56,6 @@ export class ReadPath {
   /** The direct table that could not be loaded. Reads take the indirect path meanwhile. */
   #refused: { readonly line: string; readonly untilMs: number } | null = null;
   #outer: 'due' | 'following' | 'current' = 'due';
-  #isMirrorSuspended = true;
   #eagerPolls = 0;
   #lastProblem = '';
   #timer: NodeJS.Timeout | null = null;
@@ -74,23 +67,14 @@ export class ReadPath {
     this.#shell = init.mapper.openShell(init.uuid, 'reads');
     this.#hot = new HotPath({ ...init, onPollDue: () => this.#pollNow() });
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
-    this.#repairs = new Repairs(
-      {
-        ...init,
-        // A log is live before its RESUME is answered (rule: copy only under a table in use).
-        live: () => (this.#isMirrorSuspended ? null : (this.#live[0] ?? null)),
-        withoutRequests: (work) => this.#withoutRequests(work),
-      },
-      sharedRecord(init.state, init.uuid, 'repairs'),
-    );
     // The first poll waits, because a restored clustered log knows its legs only when it has joined its
     // group.
     this.#pollIn(POLL_MS.progress);
   }
 
-  /** A command or a write is under way that must not end after the next daemon has begun. */
+  /** A command is under way that must not end after the next daemon has begun. */
   get isBusy(): boolean {
-    return this.#isReloading || this.#afterRewrite !== null;
+    return this.#isReloading;
   }
 
   /** Reads go to legs, and none is under way in the mirror. */
@@ -111,7 +95,7 @@ export class ReadPath {
       legs: path === 'direct' && wanted.path === 'direct' ? wanted.legs.map(({ name }) => name) : [],
       ...(wanted.path === 'indirect' ? { why: wanted.why } : {}),
       ...(this.#lastProblem === '' ? {} : { failure: this.#lastProblem }),
-      repairs: this.#repairs.status,
+      repairs: this.#init.repairs.of(this.#init.uuid)?.status ?? [],
     };
   }
 
@@ -131,14 +115,9 @@ export class ReadPath {
   /** True: the log must not see this request yet. The kernel is made to repeat it. */
   defers(served: Served, view: FrameView, port: number): boolean {
     const { type } = view;
-    if (this.#afterRewrite !== null) {
-      this.#afterRewrite.push(this.#again(view.seq, port));
-      return true;
-    }
     this.#hot.countMarks(view);
     if (type === RequestType.PRESUSPEND) return this.#coolsFirst(served, this.#again(view.seq, port));
     if (type !== RequestType.POSTSUSPEND && type !== RequestType.RESUME) return false;
-    this.#repairs.collectUnread(served);
     const { state } = served.log;
     // A kernel that reconnects resumes a live log.
     const isChange = type === RequestType.POSTSUSPEND || (state !== 'live' && state !== 'resuming');
@@ -149,7 +128,6 @@ export class ReadPath {
     }
     this.#changing.delete(served);
     if (isChange) this.#hot.tableChanges();
-    this.#isMirrorSuspended ||= isChange;
     if (type === RequestType.RESUME) {
       // The repetition of a suspend may have been lost.
       if (isChange) this.#changing.clear();
@@ -175,7 +153,6 @@ export class ReadPath {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#shell.close();
     this.#hot.close();
-    this.#repairs.close();
   }
 
   get #mayBeDirect(): boolean {
@@ -184,6 +161,10 @@ export class ReadPath {
 
   get #live(): Served[] {
     return this.#init.tables().filter(({ log }) => log.state === 'live');
+  }
+
+  get #legsInRepair(): readonly string[] {
+    return this.#init.repairs.of(this.#init.uuid)?.legs ?? [];
   }
 
   get #canCool(): boolean {
@@ -200,15 +181,6 @@ export class ReadPath {
 
   #again(seq: number, port: number): () => void {
     return () => void (this.#isClosed || this.#init.reply(seq, port, Errno.EAGAIN));
-  }
-
-  async #withoutRequests(work: () => Promise<void>): Promise<void> {
-    const deferred: (() => void)[] = [];
-    this.#afterRewrite = deferred;
-    await work().finally(() => {
-      this.#afterRewrite = null;
-      for (const again of deferred) again();
-    });
   }
 
   /** Polls at once. A poll that is under way is followed by another at once if anything waits for it. */
@@ -234,8 +206,6 @@ export class ReadPath {
     const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => mapper.inspect(key)));
     const sample = await this.#hot.sample({ reads, writes });
     if (this.#isClosed || isPaused()) return POLL_MS.step;
-    this.#repairs.keep();
-    this.#isMirrorSuspended = writes?.isSuspended !== false;
     const path = pathOf(reads, writes);
     // An earlier daemon's command may yet resume a suspended device. An indirect path it can only suspend.
     this.#path = isAlone || path === 'indirect' ? path : 'unknown';
@@ -256,10 +226,7 @@ export class ReadPath {
     }
     this.#lastProblem = '';
     const hotMs = this.#hot.advance(sample, { reads, writes }, this.#hotObstacle(writes));
-    if (tables().length === 0) {
-      this.#repairs.discard();
-      onEnded();
-    }
+    if (tables().length === 0) onEnded();
     if (reads !== null && writes !== null && wanted.path !== 'closed') {
       if (sample.routes === null || this.#hot.isSettled) this.#updateOuter(reads, writes, sample.routes);
       if (wanted.path === 'direct') {
@@ -276,7 +243,7 @@ export class ReadPath {
     if (wanted.path !== 'direct') return wanted.path === 'indirect' ? wanted.why : 'its table is changing';
     if (this.#cooling.isWanted) return 'its table is changing';
     if (wanted.legs.length < legsIn(writes?.lines[0] ?? '').length) return 'a leg is not complete';
-    return this.#repairs.legs.length > 0 ? 'bad sectors are being repaired' : null;
+    return this.#legsInRepair.length > 0 ? 'bad sectors are being repaired' : null;
   }
 
   #plan(reads: InspectedDevice | null, writes: InspectedDevice | null): WantedPath {
@@ -286,10 +253,8 @@ export class ReadPath {
     const [verdict] = verdicts;
     // The order of the legs is all that an older daemon, or a lost state, leaves of the repairs.
     if (this.#events === null && this.#path === 'direct' && reads !== null && verdict?.kind === 'legs')
-      for (const leg of demotedIn(reads, verdict.legs)) this.#repairs.begin(leg);
-    for (const served of this.#live) this.#repairs.collectUnread(served);
-    if (verdict?.kind === 'legs') this.#repairs.beginDue(verdict.legs);
-    const wanted = wantedPath(verdicts, writes, this.#repairs.legs);
+      for (const leg of demotedIn(reads, verdict.legs)) this.#init.repairs.begin(this.#init.uuid, leg);
+    const wanted = wantedPath(verdicts, writes, this.#legsInRepair);
     const { isCold, areMarksKept } = this.#hot.state;
     if (
       wanted.path === 'direct' &&
@@ -332,7 +297,7 @@ export class ReadPath {
 
   async #readLetters(reads: InspectedDevice): Promise<number> {
     const failed = await this.#unreadLegs(reads);
-    for (const leg of failed) this.#repairs.begin(leg);
+    for (const leg of failed) this.#init.repairs.begin(this.#init.uuid, leg);
     this.#hasFailedRead = failed.length > 0;
     return 0;
   }
@@ -344,7 +309,9 @@ export class ReadPath {
     if (legs.length < 2) this.#events = reads.events;
     if (reads.events === this.#events || legs.length < 2) return;
     const failed = await this.#unreadLegs(reads).catch((): string[] => []);
-    for (const leg of legs) if (failed.includes(leg.device)) void this.#repairs.beginLater(leg);
+    for (const { device: deviceNumber, offsetSectors } of legs)
+      if (failed.includes(deviceNumber))
+        this.#init.repairs.beginIfReadable(this.#init.uuid, { deviceNumber, offsetSectors });
   }
 
   async #unreadLegs(reads: InspectedDevice): Promise<string[]> {

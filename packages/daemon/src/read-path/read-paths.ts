@@ -7,10 +7,7 @@ import type { ReadDevices } from './read-devices.js';
 import { ReadPath, type ReadPathInit } from './read-path.js';
 
 export interface ReadPathsInit
-  extends Pick<
-    ReadPathInit,
-    'isPaused' | 'bytesPerSecond' | 'hotRegionsMax' | 'onTickNeeded' | 'state' | 'reply' | 'logger'
-  > {
+  extends Pick<ReadPathInit, 'isPaused' | 'repairs' | 'hotRegionsMax' | 'onTickNeeded' | 'reply' | 'logger'> {
   readonly logs: LogRegistry<Served>;
   /** Called when the first mirror needs it. */
   readonly openReadAccess: () => ReadDevices | null;

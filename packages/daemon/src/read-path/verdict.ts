@@ -1,7 +1,7 @@
 /** What local and clustered logs share in their answers to a read path. Pure. */
 
 import { SECTOR_BYTES } from '@dmlog/base';
-import type { Range } from '@dmlog/block-device/internal';
+import type { LegPlace, Range } from '@dmlog/block-device/internal';
 import type { DirtyLog, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { ReadVerdict } from '../requests/served.js';
@@ -28,6 +28,9 @@ export function survivorsOf(recorded: RecordedLegs, failed: readonly string[]): 
   const sound = verdict.legs.filter(({ deviceNumber }) => !failed.includes(deviceNumber));
   return { kind: 'legs', legs: sound.length > 0 ? sound : verdict.legs, mayOmitFirst: true };
 }
+
+export const legsOf = (verdict: ReadVerdict): readonly LegPlace[] | null =>
+  verdict.kind === 'legs' ? verdict.legs : null;
 
 /** The regions that a range of bytes touches: `from..to-1`. */
 export function regionsOf({ from, length }: Range, log: Pick<DirtyLog, 'parameters'>): [number, number] {

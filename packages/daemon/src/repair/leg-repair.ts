@@ -3,9 +3,8 @@ import { alignedBuffer } from '@dmlog/block-device';
 import { BLOCK_BYTES, type LegPlace, piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
 import type { RepairStatus } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
-import type { DirectReads, Rewrite, Served } from '../requests/served.js';
+import type { RepairableLegs, Rewrite, Served } from '../requests/served.js';
 import { Pace } from '../resync/copy-limits.js';
-import type { ReadDevices } from './read-devices.js';
 
 /** The search reads this much at once, and block by block if that fails. */
 const SEARCH_BYTES = 2 ** 20;
@@ -20,7 +19,10 @@ const RETRY_MS_MAX = 600_000;
 export interface LegRepairInit {
   readonly uuid: string;
   readonly deviceNumber: string;
-  readonly mapper: Pick<ReadDevices, 'mayUse'>;
+  /** Whether the daemon may read and write these legs itself. */
+  readonly mayUse: (legs: readonly LegPlace[]) => Promise<boolean>;
+  /** Whether the mirror's device is resumed, and its table has these legs. */
+  readonly isInUse: (legs: readonly LegPlace[]) => Promise<boolean>;
   /** The log of the mirror's live table. */
   readonly live: () => Served | null;
   readonly withoutRequests: Rewrite['withoutRequests'];
@@ -31,7 +33,7 @@ export interface LegRepairInit {
 
 /** What one step works with. */
 interface Mirror {
-  readonly reads: DirectReads;
+  readonly log: RepairableLegs;
   readonly leg: LegPlace;
   /** The other complete legs. */
   readonly sources: readonly LegPlace[];
@@ -109,24 +111,24 @@ export class LegRepair {
   /** Null while the complete legs are not known. Ends the repair if this leg is none of them. */
   #mirror(): Mirror | null {
     const served = this.#init.live();
-    const verdict = served?.reads?.verdict();
-    if (served?.reads === undefined || verdict?.kind !== 'legs') return null;
-    const leg = verdict.legs.find(({ deviceNumber }) => deviceNumber === this.#init.deviceNumber);
-    const sources = verdict.legs.filter((other) => other !== leg);
+    const legs = served?.repairable?.completeLegs() ?? null;
+    if (served?.repairable === undefined || legs === null) return null;
+    const leg = legs.find(({ deviceNumber }) => deviceNumber === this.#init.deviceNumber);
+    const sources = legs.filter((other) => other !== leg);
     if (leg !== undefined && sources.length > 0)
-      return { reads: served.reads, leg, sources, bytes: served.parameters.targetSectors * SECTOR_BYTES };
+      return { log: served.repairable, leg, sources, bytes: served.parameters.targetSectors * SECTOR_BYTES };
     this.#end();
     return null;
   }
 
   /** Returns how long to wait before the next step. */
   async #step(buffer: Uint8Array): Promise<number> {
-    const { isPaused, mapper, bytesPerSecond } = this.#init;
+    const { isPaused, mayUse, bytesPerSecond } = this.#init;
     const mirror = isPaused() ? null : this.#mirror();
     if (mirror === null) return RETRY_MS;
     if (this.#bytesLeft === Number.POSITIVE_INFINITY) {
       this.#bytesLeft = mirror.bytes;
-      if (!(await mapper.mayUse([mirror.leg, ...mirror.sources]))) {
+      if (!(await mayUse([mirror.leg, ...mirror.sources]))) {
         this.#log('warn', 'is not searched: a leg was pulled, or lies on a mirror of this daemon');
         return this.#end();
       }
@@ -161,8 +163,11 @@ export class LegRepair {
   }
 
   async #rewrite(mirror: Mirror, buffer: Uint8Array): Promise<number> {
-    const { reads, leg, sources } = mirror;
-    const { withoutRequests, isPaused } = this.#init;
+    const { log, leg, sources } = mirror;
+    const { withoutRequests, isPaused, isInUse } = this.#init;
+    // A log is live before its RESUME is answered, and after a suspend that found no daemon (rule: copy only under a
+    // table in use).
+    if (!(await isInUse([leg, ...sources]))) return RETRY_MS;
     // A program may have written some of them meanwhile.
     const bad = await unreadableOf(leg, [...this.#bad.values()], buffer);
     let lost = bad;
@@ -172,7 +177,7 @@ export class LegRepair {
       const blocks = lost.filter((block) => !lacking.includes(block));
       const isStopped = (): boolean => this.#isClosed || isPaused();
       if (blocks.length > 0)
-        written.push(...(await reads.rewrite({ leg, source, blocks, buffer, withoutRequests, isStopped })));
+        written.push(...(await log.rewrite({ leg, source, blocks, buffer, withoutRequests, isStopped })));
       lost = lacking;
     }
     if ((await unreadableOf(leg, written, buffer)).length > 0)
@@ -193,9 +198,9 @@ export class LegRepair {
     return 0;
   }
 
-  #drop({ reads, leg }: Mirror, why: string): number {
+  #drop({ log, leg }: Mirror, why: string): number {
     this.#log('error', `${why}: it is dropped if another leg works`);
-    reads.dropLeg(leg.deviceNumber);
+    log.dropLeg(leg.deviceNumber);
     return this.#end();
   }
 

@@ -14,6 +14,7 @@ import type { Logger } from '../base/logging.js';
 import { KERNEL_PORT } from './frame-fields.js';
 import { ImageVerdict, mayBeOnlyLoaded, settleImage } from './image-owner.js';
 import { ReadRuns } from './read-runs.js';
+import { RequestHolds } from './request-holds.js';
 import type { Served } from './served.js';
 
 /** Request types are 1 … 17; counters are kept for each. */
@@ -60,6 +61,7 @@ export class Dispatcher {
     unknownLogs: 0,
     silent: 0,
   };
+  readonly holds = new RequestHolds((seq, port, errno) => this.replyLate(seq, port, errno));
   readonly handle: FrameHandler;
   readonly #arena: Uint8Array;
   readonly #view: FrameView;
@@ -139,6 +141,7 @@ export class Dispatcher {
     // Only the log of another table can show that this table is not in use.
     const restored = type === RequestType.RESUME ? this.#restoringTables(served.name.uuid) : null;
     if (restored !== null) return this.#askAgainAfter(restored, view.seq, port);
+    if (!this.holds.isEmpty && this.holds.defers(served.name.uuid, view.seq, port)) return REPLY_LATER;
     if (served.reads !== undefined && this.#defers(served, view, port)) return REPLY_LATER;
     const isUsed = type === RequestType.RESUME && this.#used.has(served);
     if (type === RequestType.RESUME && !(isUsed && served.checksResume === true)) {

@@ -94,9 +94,13 @@ export interface Rewrite {
 
 /** What the read path of a mirror needs of its live log. */
 export interface DirectReads {
-  /** Device numbers of legs that work, and have failed a read through the mirror since the last call. */
-  takeUnreadLegs(): readonly string[];
   verdict(): ReadVerdict;
+}
+
+/** What the repair of bad sectors needs of a mirror's live log. */
+export interface RepairableLegs {
+  /** The legs that have all acknowledged data, in the table's order. Null: they are not known now. */
+  completeLegs(): readonly LegPlace[] | null;
   /** Resolves with the blocks that were written to the leg. The others have to wait. */
   rewrite(job: Rewrite): Promise<Range[]>;
   /** Drops this leg from the mirror, if another leg works. */
@@ -175,6 +179,8 @@ export interface Served {
   readonly shared?: SharedLog;
   /** Absent: the mirror has no direct reads. */
   readonly reads?: DirectReads | undefined;
+  /** Absent: the daemon repairs no sector of this log's legs. */
+  readonly repairable?: RepairableLegs;
   /** Absent: the mirror has no direct writes. */
   readonly hot?: DirectWrites | undefined;
   /** Whether a flush of the legs is under way, or its failure is not on record yet. Absent: neither. */

@@ -18,6 +18,8 @@ export interface QuiesceInit {
   readonly pending: PendingRequests;
   readonly ticker: Ticker;
   readonly readPaths: { readonly isBusy: boolean };
+  /** Not empty while a bad sector is being rewritten. */
+  readonly holds: { readonly isEmpty: boolean };
   readonly boost: PriorityBoost | undefined;
   /** The daemon is stopping, so it hands nothing over. */
   readonly isStopping: () => boolean;
@@ -41,7 +43,7 @@ export class Quiesce implements DaemonHandOver {
   }
 
   async pause(): Promise<PreviousDaemon | null> {
-    const { socket, logs, pending, ticker, readPaths, boost, isStopping, hasLastWrites } = this.#init;
+    const { socket, logs, pending, ticker, readPaths, holds, boost, isStopping, hasLastWrites } = this.#init;
     if (isStopping()) return null;
     // Requests are answered meanwhile.
     const isLegIoDrained = await drainLegIo(logs);
@@ -52,7 +54,11 @@ export class Quiesce implements DaemonHandOver {
     socket.pause();
     // The end of a write may have begun another flush.
     const isBusy = () =>
-      isWriting(logs) || hasLastWrites() || readPaths.isBusy || (isLegIoDrained && isFlushing(logs));
+      isWriting(logs) ||
+      hasLastWrites() ||
+      readPaths.isBusy ||
+      !holds.isEmpty ||
+      (isLegIoDrained && isFlushing(logs));
     await waitUntil(() => pending.count <= 0 && !isBusy(), PAUSE_MS_MAX);
     // A write of this process must not reach the device after one of the next. A missing answer does no harm,
     // as the kernel is asked to repeat its request. But a CTR that waits for a device counts as a write: both

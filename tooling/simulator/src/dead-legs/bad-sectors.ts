@@ -42,16 +42,15 @@ export class BadSectors {
   }
 
   /**
-   * They are the only fault, and every read that meets one is direct. A disk counts as dead if neither of its first
-   * two pages can be read.
+   * They are the only fault, and the kernel raises an event for each read that meets one. A disk counts as dead if
+   * neither of its first two pages can be read.
    */
   get mustBeRepaired(): boolean {
     const { ledger, hosts, disks, parameters } = this.#site;
     if (this.#countsAsDead || (parameters.clustered && disks.some(({ bad }) => bad.has(0) && bad.has(1))))
       return false;
-    return (
-      this.left !== null && ledger.faultCount === 1 && hosts.every(({ mapper }) => mapper.reads !== null)
-    );
+    const raisesEvents = parameters.handlesErrors || hosts.every(({ mapper }) => mapper.reads !== null);
+    return this.left !== null && ledger.faultCount === 1 && raisesEvents;
   }
 
   /** That disk still has no readable sector, or the daemon has dropped it for that. */

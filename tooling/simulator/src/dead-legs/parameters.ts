@@ -1,5 +1,5 @@
 import { playsSeries } from '../excuses.js';
-import { familyOf, isHarsh, isInBand, listsNodes, meetsAllFaults } from '../families.js';
+import { familyOf, isHarsh, isInBand, listsNodes, meetsAllFaults, SERIES } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 import { FOUNDER_PARAMETERS, meetsFounders } from './founder-faults.js';
@@ -136,6 +136,7 @@ export const LARGE_HOT_BYTES = 256 * REGION_BYTES;
 const STREAM = -1;
 /** Another number changes the worlds of the seeds that tests and planted bugs name. */
 const READS_STREAM = -77_036;
+const SECTORS_STREAM = -77_037;
 
 function readParametersOf(seed: number, world: Omit<LegParameters, keyof ReadParameters>): ReadParameters {
   const random = new Random(seed, READS_STREAM);
@@ -241,7 +242,6 @@ function withAllFaults(world: LegParameters, random: Random): LegParameters {
     ...allFaultsOf(world, random),
     ...{ kind: 'disk', handlesErrors: true, haveIdentities: true, hasStackedLegs: false },
     commandMsMax: random.pick([20, 200]),
-    // Only direct reads have a sector repaired.
     ...(random.chance(0.25) ? { directNodeIds: [], badSectorRate: 0 } : {}),
     faults: [...world.faults, ...ALL_FAULTS, ...(world.clustered ? (['cutOff'] as const) : [])],
   };
@@ -262,7 +262,10 @@ export const meetsGrowth = (seed: number): boolean => isInBand(seed, 420_000, 44
 
 export const eventLagOf = (seed: number): number | undefined => (isHarsh(seed) ? 20 : undefined);
 
-export function legParametersOf(seed: number, steps: number | null): LegParameters {
+export const legParametersOf = (seed: number, steps: number | null): LegParameters =>
+  withIndirectBadSectors(drawLegParameters(seed, steps), seed);
+
+function drawLegParameters(seed: number, steps: number | null): LegParameters {
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared dead legs');
   const grows = clustered && meetsGrowth(seed);
@@ -328,6 +331,13 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
     return { ...drawn, faults };
   }
   return drawn;
+}
+
+/** Earlier series have bad sectors only with direct reads, so that their named seeds keep their course. */
+function withIndirectBadSectors(world: LegParameters, seed: number): LegParameters {
+  const isSuited = world.directNodeIds.length === 0 && world.handlesErrors && !world.hasStackedLegs;
+  if (!isSuited || seed <= 151 * SERIES) return world;
+  return { ...world, badSectorRate: new Random(seed, SECTORS_STREAM).pick([0, 0.0005, 0.002, 0.02]) };
 }
 
 export function describeLegWorld(one: LegParameters): string {

@@ -113,10 +113,10 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: answer requests while a sector is rewritten',
     seed: 1_001_524,
-    file: READ_PATH,
+    file: 'packages/daemon/src/requests/request-holds.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.legWriteMsMax > 0,
-    find: 'this.#afterRewrite = deferred;',
+    find: 'this.#holds.set(uuid, hold);',
     replace: '',
     given: UNCHECKED_ENDS,
   },

@@ -24,6 +24,7 @@ import {
 import type { RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../../base/logging.js';
 import { LegMachine } from '../../failover/leg-machine.js';
+import type { FailedReadListener } from '../../failover/leg-probe.js';
 import { logFailedChange } from '../../failover/messages.js';
 import { TaskRunner } from '../../failover/task-runner.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
@@ -59,6 +60,7 @@ export interface LegCoordinatorInit {
   readonly canCopy?: () => boolean;
   /** Resolves when no read of the mirror reaches a leg directly. */
   readonly stopDirectReads?: () => Promise<void>;
+  readonly onFailedRead?: FailedReadListener | undefined;
   readonly logger: Logger;
 }
 
@@ -107,7 +109,7 @@ export class LegCoordinator {
     this.logDevice = init.logDevice;
     this.#machine = new LegMachine({ uuid: host.uuid, logger: init.logger });
     this.#notes = new LegNotes(host, init.logger);
-    this.#table = new OwnTable(devices, host, init.logDevice, init.logger);
+    this.#table = new OwnTable(devices, host, init.logDevice, init.logger, init.onFailedRead);
     const onChange = (): void => {
       if (this.#isClosed) throw new Error('the log was given up');
       this.#wake();
@@ -292,14 +294,6 @@ export class LegCoordinator {
   /** A surviving leg is being tested with a flush. */
   get isFlushing(): boolean {
     return this.#table.legs.proofCount > 0;
-  }
-
-  /** As `DirectReads.takeUnreadLegs`. */
-  takeUnreadLegs(): string[] {
-    const { unread } = this.#table;
-    const legs = [...unread];
-    unread.clear();
-    return legs;
   }
 
   /** The kernel resumes a table. `isOther`: not the one that had the mirror. */

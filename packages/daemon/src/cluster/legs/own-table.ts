@@ -1,4 +1,4 @@
-import { canRead, type LegPlace, type NamedLeg } from '@dmlog/block-device/internal';
+import type { LegPlace, NamedLeg } from '@dmlog/block-device/internal';
 import {
   formatMirrorLine,
   type LiveDevice,
@@ -18,6 +18,7 @@ import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
+import type { FailedReadListener } from '../../failover/leg-probe.js';
 import { requireSameDisks } from '../../failover/leg-search.js';
 import {
   linesWithLegs,
@@ -82,16 +83,22 @@ export function fitOf(table: SeenTable, legs: MirrorLegs): 'same' | 'padded' | '
 /** Reads, suspends and reloads this node's table of one clustered mirror. */
 export class OwnTable {
   readonly legs: NodeLegs;
-  /** Device numbers of legs that have failed a read of the kernel, and can be read elsewhere. */
-  readonly unread = new Set<string>();
   readonly device: KnownDevice;
   readonly #devices: NodeDevices;
   readonly #uuid: string;
   readonly #logDevice: string;
   readonly #sectors: number;
   readonly #logger: Logger;
+  readonly #onFailedRead: FailedReadListener;
 
-  constructor(devices: NodeDevices, host: NamedHost & PausedHost, logDevice: string, logger: Logger) {
+  constructor(
+    devices: NodeDevices,
+    host: NamedHost & PausedHost,
+    logDevice: string,
+    logger: Logger,
+    onFailedRead: FailedReadListener = () => {},
+  ) {
+    this.#onFailedRead = onFailedRead;
     this.#logger = logger;
     this.#devices = devices;
     this.#uuid = host.uuid;
@@ -165,11 +172,7 @@ export class OwnTable {
     const lost = legs.filter((_, at) => present[at] === null || lostWrites.includes(numberAt(at)));
     const places = legsIn(mirrorLineOf(device.lines, this.#uuid));
     for (const [at, { device: deviceNumber, offsetSectors }] of places.entries())
-      if (seen[at]?.health === 'R')
-        void canRead(deviceNumber, offsetSectors).then(
-          (works) => works && this.unread.add(deviceNumber),
-          () => {},
-        );
+      if (seen[at]?.health === 'R') this.#onFailedRead(this.#uuid, { deviceNumber, offsetSectors });
     const failed = lost.length > 0 ? lost : legs.filter((_, at) => failedAny.includes(numberAt(at)));
     return { ids: failed.flatMap(({ identity }) => identity ?? []), isOfReads: lost.length === 0 };
   }

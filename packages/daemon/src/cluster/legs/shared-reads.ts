@@ -1,7 +1,7 @@
 import { POLL_MS, SECTOR_BYTES, waitUntil } from '@dmlog/base';
-import { piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
-import { regionsOf, unsure, verdictOf } from '../../read-path/verdict.js';
-import type { DirectReads, ReadVerdict, Rewrite } from '../../requests/served.js';
+import { type LegPlace, piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
+import { legsOf, regionsOf, unsure, verdictOf } from '../../read-path/verdict.js';
+import type { DirectReads, ReadVerdict, RepairableLegs, Rewrite } from '../../requests/served.js';
 import type { ReplicaHandle } from '../fencing/gate.js';
 import { changeSharedLegs } from './change-request.js';
 import type { LegCoordinator } from './leg-coordinator.js';
@@ -16,24 +16,29 @@ interface Host extends ReplicaHandle {
   readonly fence: object | null;
 }
 
-/** Serves this node's read path with what a clustered log knows. */
-export class SharedReads implements DirectReads {
+/** Serves this node's read path and repairs with what a clustered log knows. */
+export class SharedReads implements DirectReads, RepairableLegs {
   readonly #host: Host;
 
   constructor(host: Host) {
     this.#host = host;
   }
 
-  takeUnreadLegs(): readonly string[] {
-    return this.#host.coordinator?.takeUnreadLegs() ?? [];
+  completeLegs(): readonly LegPlace[] | null {
+    return legsOf(this.#verdictByGroup());
   }
 
   verdict(): ReadVerdict {
-    const { coordinator, fence, replica } = this.#host;
+    const { coordinator, fence } = this.#host;
+    // A lost node without a daemon goes on reading. Only a fence ends its reads before the others drop a leg.
+    const isUnfenced = fence === null && coordinator?.isHalted === false;
+    return isUnfenced ? unsure('cluster.fencing is off') : this.#verdictByGroup();
+  }
+
+  #verdictByGroup(): ReadVerdict {
+    const { coordinator, replica } = this.#host;
     if (coordinator === null) return unsure('clusterd does not manage its legs (log device, deadLegs)');
     if (coordinator.isHalted) return { kind: 'halted' };
-    // A lost node without a daemon goes on reading. Only a fence ends its reads before the others drop a leg.
-    if (fence === null) return unsure('cluster.fencing is off');
     const { directive, recorded } = coordinator;
     if (directive === null) return unsure('this node has no quorum, or has not caught up');
     if (directive.off !== null) return unsure(directive.off);

@@ -30,6 +30,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly legs: Legs | null;
   readonly counters = newServedCounters();
   readonly reads: SharedReads | undefined;
+  readonly repairable: SharedReads;
   readonly hot: SharedWrites | undefined;
   readonly copier: SharedCopier | undefined;
   readonly kernel: IdleKernel;
@@ -65,7 +66,8 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.log = new ClusteredLog(init.host.replica, init.reconnected, init.memory);
     this.store = init.store;
     this.legs = init.legs;
-    this.reads = init.parameters.directReads && new SharedReads(init.host);
+    this.repairable = new SharedReads(init.host);
+    this.reads = init.parameters.directReads && this.repairable;
     this.hot = init.parameters.directWrites && new SharedWrites(init.host);
     this.#file = init.file;
     this.#lookup = init.lookup;
