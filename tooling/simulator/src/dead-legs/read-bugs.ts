@@ -120,4 +120,12 @@ export const READ_BUGS: readonly Mutation[] = [
     replace: '',
     given: UNCHECKED_ENDS,
   },
+  {
+    name: 'repair: a local mirror without direct reads keeps its bad sectors',
+    seed: 15_109_000_003,
+    file: 'packages/daemon/src/local-failover/leg-changer.ts',
+    on: 'all faults and dead legs',
+    find: 'for (const leg of unread) onFailedRead(mirror.uuid, leg);',
+    replace: '',
+  },
 ];
