@@ -86,4 +86,22 @@ describe('a bare mirror, while another node has corosync and no clusterd', () =>
     await first.machine.run(writeBlock());
     await first.becomes('a b in sync');
   });
+
+  it('waits for that clusterd without failover', async () => {
+    await first.ctl('down m');
+    await first.singled.stop();
+    for (const node of [first, second]) {
+      await node.machine.run('cat >/etc/dmlog/clusterd.toml', { input: 'deadLegs = "hold"\n' });
+      await start(node);
+    }
+    for (const node of [first, second]) await node.ctl('up m');
+    await expectWhole();
+    await second.singled.stop('SIGKILL');
+    await first.ctl('down m');
+    const started = first.ctl('up m');
+    await expect.poll(() => first.errors().join(), SLOW).toContain(`I/O waits, because ${SILENT}`);
+    await start(second);
+    await started;
+    await expectWhole();
+  });
 });

@@ -31,7 +31,7 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
       ),
     check: async () => {},
     bootId: ground.bootId,
-    joinsNodeGroup: splitNodeIds !== undefined || (daemon.system !== null && playsSeries(145)),
+    joinsNodeGroup: splitNodeIds !== undefined || playsSeries(daemon.system === null ? 150 : 145),
     dmsetup,
     ...(splitNodeIds === undefined ? {} : { listNodes: async () => splitNodeIds() }),
     ...(nodeIds === undefined ? {} : { listNodes: () => daemon.later(() => nodeIds) }),

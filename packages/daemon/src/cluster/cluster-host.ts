@@ -84,9 +84,10 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   const devices = tendsLegs ? (nodeDevices ?? null) : null;
   const lengthOf = mirrorLengths((uuid) => sharedRecord(state, uuid, 'length'));
   const joinGroup = lockingLibraries(access.joinGroup);
+  const ask = nodeDevices?.ask ?? access.dmsetup;
   const nodeGroup =
-    access.joinsNodeGroup === true && nodeDevices !== undefined
-      ? new NodeGroup({ joinGroup, deviceOf: (uuid) => deviceOf(nodeDevices.ask, uuid) })
+    access.joinsNodeGroup === true && ask !== undefined
+      ? new NodeGroup({ joinGroup, deviceOf: (uuid) => deviceOf(ask, uuid) })
       : null;
   const logs = new ClusteredLogs({
     joinGroup,

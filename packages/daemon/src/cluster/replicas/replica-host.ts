@@ -143,7 +143,7 @@ export class ReplicaHost {
     this.#departed =
       parts.nodeGroup && new DepartedNodes({ host: this, group: parts.nodeGroup, logger: parts.logger });
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
-    if ((init.labelled !== undefined || this.coordinator !== null) && parts.nodeGroup !== null)
+    if (image !== null && parts.nodeGroup !== null)
       this.kernels = new UnknownKernels({
         host: this,
         group: parts.nodeGroup,
