@@ -11,7 +11,14 @@ export {
   readsStaleLast,
 } from './cluster/copy-plan.js';
 export { type AheadFacts, isFirstAhead, losesFirst, mayWriteAll } from './cluster/first-leg-writes.js';
-export { awaitsChecks, checkedJoins, uncheckedJoins } from './cluster/join-check.js';
+export { checkedJoins } from './cluster/join-check.js';
+export {
+  hasLostState,
+  holdsReconnect,
+  type NodeTask,
+  type NodeView,
+  nextNodeTask,
+} from './cluster/node-task.js';
 export {
   isLogFailing,
   NO_VOTE,

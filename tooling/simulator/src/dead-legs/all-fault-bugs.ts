@@ -296,8 +296,8 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     seed: 9_203_510_036,
     on: 'shared dead legs',
     file: 'packages/daemon/src/cluster/legs/follower.ts',
-    find: 'this.report.suspended = halt.id;',
-    replace: 'this.report.halted = halt.id;',
+    find: 'this.report.suspended = task.haltId;',
+    replace: 'this.report.halted = task.haltId;',
   },
   {
     name: 'a node without its state does not find that it was halted for a growth',

@@ -211,9 +211,9 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: keep the old device of a disk that was plugged again (cluster)',
     seed: 3_000_271,
-    file: 'packages/daemon/src/cluster/legs/follower.ts',
+    file: 'packages/legs/src/cluster/node-task.ts',
     on: 'shared dead legs',
-    find: 'const needsPulled = this.#hasPulled &&',
+    find: 'const needsPulled = node.hasPulled &&',
     replace: 'const needsPulled = false &&',
     given: UNCHECKED_ENDS,
   },

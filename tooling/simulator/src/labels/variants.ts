@@ -169,11 +169,7 @@ export const KERNEL_AFTER_RECONNECT = change(
 /** A clusterd without state waits for a request, and takes the table as it is. */
 export const UNNOTICED_RECONNECT = [
   change('daemon/src/logs/lost-logs.ts', 'mayHaveLostLogs(known);', 'false'),
-  change(
-    'daemon/src/cluster/legs/follower.ts',
-    'return this.#init.host.replica.isReturning &&',
-    'return false &&',
-  ),
+  change('legs/src/cluster/node-task.ts', 'isReturning && (followed', 'false && (followed'),
   change(
     'daemon/src/cluster/legs/write-limits.ts',
     "isUnchecked && mirror === 'live' && parameters.labelled !== true",

@@ -2,20 +2,23 @@ import { errorText } from '@dmlog/base';
 import { retireTable } from '@dmlog/cluster/internal';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
-  awaitsChecks,
   canSpare,
   checkedJoins,
   type Directive,
   dueToDrop,
+  hasLostState,
   haveSuspended,
+  holdsReconnect,
   idsOf,
   keyOf,
   LEG_PROBE_MS,
   type Leg,
   type MirrorLegs,
+  type NodeTask,
+  type NodeView,
   namesOf,
+  nextNodeTask,
   type Report,
-  uncheckedJoins,
   without,
 } from '@dmlog/legs/internal';
 import type { ImageRecord } from '@dmlog/log';
@@ -109,7 +112,7 @@ export class LegFollower {
   afterStep(): void {
     const { mirror, controls, parameters } = this.#init.host.replica;
     // The previous daemon may have halted the mirror. Its table has to be replaced anyway.
-    this.state.isSuspending ||= this.#hasLostState && parameters.labelled === true;
+    this.state.isSuspending ||= hasLostState(this.#stateFacts) && parameters.labelled === true;
     // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
     if (this.state.isSuspending && mirror !== 'suspended' && !this.state.isHalted)
       this.state.save({ isHalted: true });
@@ -117,16 +120,18 @@ export class LegFollower {
     if (!this.state.isHalted) delete this.report.resumes;
   }
 
-  /** A table is in use, and nothing is known of its legs. The group may have changed them since. */
-  get #hasLostState(): boolean {
-    return this.#init.host.replica.isReturning && (this.state.followed ?? this.admitted) === null;
+  get #stateFacts(): Parameters<typeof hasLostState>[0] {
+    const { isReturning, parameters } = this.#init.host.replica;
+    return {
+      isReturning,
+      isLabelled: parameters.labelled === true,
+      followed: this.state.followed,
+      admitted: this.admitted,
+    };
   }
 
-  /** Such a table waits for its check, unless its legs are bare and left to the operator. */
   holdsReconnect(directive: Directive | null): boolean {
-    return (
-      this.#hasLostState && (directive?.off == null || this.#init.host.replica.parameters.labelled === true)
-    );
+    return holdsReconnect(this.#stateFacts, directive);
   }
 
   /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
@@ -143,7 +148,6 @@ export class LegFollower {
     return true;
   }
 
-  /** A node has no daemon to check its legs, and may have writes in their caches. */
   get #hasSilentWriter(): boolean {
     const { peerReports, awaited } = this.#init;
     return (awaited?.().length ?? 0) > 0 || peerReports?.(true).includes(undefined) === true;
@@ -171,63 +175,56 @@ export class LegFollower {
    * @param reports those of all nodes.
    */
   next(directive: Directive, legs: MirrorLegs, reports: readonly Report[]): TableTask | null {
-    const { halt, off } = directive;
-    const { mirror } = this.#init.host.replica;
-    if (this.isRefused) return null;
-    if (this.holdsReconnect(directive)) return (table) => this.#check(table, legs);
-    if (mirror === 'resuming') return this.#nextInResume(directive, legs, reports);
-    const key = keyOf(legs);
-    if (halt !== null) return this.#nextInHalt(halt.id, legs, reports);
-    const { followed, isHalted } = this.state;
-    if (isHalted || (followed !== null && followed !== key))
-      return performance.now() < this.#retryAtMs
-        ? null
-        : (table) => this.#loadRecordedLegs(table, legs, reports, directive);
-    if (mirror !== 'live') return null;
-    if (!this.#isSeen) return (table) => this.#check(table, legs);
-    if (uncheckedJoins(this.report, reports).length > 0)
-      return (table) => this.#checkForJoins(table, legs, reports);
-    // After a failure the halt is on its way, and checks the legs again.
-    if (off !== null || (this.report.failed.length > 0 && directive.obstacle === null)) return null;
-    if (this.isSuspect) return (table) => this.#diagnose(table, legs);
-    const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
-    return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
+    const task = nextNodeTask(this.#view, directive, legs, reports);
+    return task && ((table) => this.#perform(task, table, directive, legs, reports));
   }
 
-  #nextInHalt(id: string, legs: MirrorLegs, reports: readonly Report[]): TableTask | null {
-    if (this.report.halted === id) return null;
-    if (this.report.suspended !== id) return (table) => this.#halt(table, id, legs, reports);
-    return this.#havePeersSuspended(id) ? () => this.#testSurvivors(id, legs, reports) : null;
+  get #view(): NodeView {
+    const { mirror, member } = this.#init.host.replica;
+    return {
+      ...this.#stateFacts,
+      nodeId: member?.self.nodeId ?? 0,
+      mirror: mirror === 'resuming' || mirror === 'live' ? mirror : 'other',
+      report: this.report,
+      isHalted: this.state.isHalted,
+      isRefused: this.isRefused,
+      isSeen: this.#isSeen,
+      isSuspect: this.isSuspect,
+      hasPulled: this.#hasPulled,
+      mayRetry: performance.now() >= this.#retryAtMs,
+      hasSilentWriter: this.#hasSilentWriter,
+      peerReports: this.#init.peerReports?.() ?? [],
+    };
   }
 
-  #havePeersSuspended(haltId: string): boolean {
-    return haveSuspended(this.#init.peerReports?.() ?? [], haltId);
-  }
-
-  #nextInResume(
-    { halt, off, obstacle }: Directive,
+  #perform(
+    task: NodeTask,
+    table: SeenTable,
+    directive: Directive,
     legs: MirrorLegs,
     reports: readonly Report[],
-  ): TableTask | null {
-    const { isReturning, member } = this.#init.host.replica;
-    if (isReturning || off !== null || this.admitted === keyOf(legs)) return null;
-    // The legs do not change before each node that the writer waits for has halted.
-    const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
-    if (halt !== null && !isAwaited) return null;
-    const toDrop = dueToDrop(legs, reports);
-    const isUnchecked =
-      awaitsChecks(this.report, reports) || (this.report.joins != null && this.#hasSilentWriter);
-    // The writer may know of a failure that was reported before this node joined.
-    const isChangeDue = isUnchecked || toDrop.length > 0 || obstacle?.isLasting === false;
-    if (this.state.followed !== null || !isChangeDue) return (table) => this.#admit(table, legs);
-    // A failed leg may work for a new mirror, and lack data.
-    if (obstacle?.isLasting === true && !isUnchecked) return (table) => this.#admit(table, legs, toDrop);
-    if (halt === null) return null;
-    // A mirror that has not started is quiescent already. It may be the only one left to test the legs.
-    if (this.report.suspended === halt.id) return this.#nextInHalt(halt.id, legs, reports);
-    return async () => {
-      this.report.suspended = halt.id;
-    };
+  ): Promise<void> {
+    switch (task.kind) {
+      case 'check':
+        return this.#check(table, legs);
+      case 'admit':
+        return this.#admit(table, legs, task.toDrop);
+      case 'suspend':
+        return this.#halt(table, task.haltId, legs, reports);
+      case 'report-suspended':
+        this.report.suspended = task.haltId;
+        return Promise.resolve();
+      case 'test-survivors':
+        return this.#testSurvivors(task.haltId, legs, reports);
+      case 'load':
+        return this.#loadRecordedLegs(table, legs, reports, directive);
+      case 'diagnose':
+        return this.#diagnose(table, legs);
+      case 'diagnose-for-joins':
+        return this.#checkForJoins(table, legs, reports);
+      case 'replug':
+        return this.#replug(table, legs);
+    }
   }
 
   /**
@@ -252,7 +249,7 @@ export class LegFollower {
   }
 
   /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
-  async #admit(table: SeenTable, legs: MirrorLegs, toDrop: Leg[] = []): Promise<void> {
+  async #admit(table: SeenTable, legs: MirrorLegs, toDrop: Leg[]): Promise<void> {
     const fit = fitOf(table, legs);
     this.#admissions++;
     this.report.suspended = null;
@@ -301,7 +298,7 @@ export class LegFollower {
     if (this.state.isHalted) this.#init.host.foundSuspended();
     this.report.suspended = id;
     this.#retryAtMs = 0;
-    if (!this.#havePeersSuspended(id)) return;
+    if (!haveSuspended(this.#init.peerReports?.() ?? [], id)) return;
     // The other nodes test at the same time.
     this.#init.onChange();
     await this.#testSurvivors(id, legs, reports);
@@ -434,7 +431,7 @@ export class LegFollower {
     const fit = fitOf(table, legs);
     // As for a labelled table, once it is known that clusterd may replace this one.
     const isToReplace =
-      this.#hasLostState &&
+      hasLostState(this.#stateFacts) &&
       table.whyUnsupported === null &&
       fit !== 'unrelated' &&
       !mayBeReduced(table, legs);
