@@ -178,6 +178,7 @@ class Daemon implements RunningDaemon {
       logs: this.#dispatcher.logs,
       holds: this.#dispatcher.holds,
       ask,
+      lostBlocks,
       mayUse: (legs) => readDevices?.mayUse(legs) ?? mayWriteLegs(legs),
       isPaused: () => this.#ticker.isPaused,
       state: this.#state,
@@ -213,6 +214,7 @@ class Daemon implements RunningDaemon {
         allocateImage,
         copyLimits,
         lostBlocks,
+        onRewritten: this.#repairs.count,
         traffic,
         state: this.#state,
         reply: this.#dispatcher.replyLate,
@@ -256,6 +258,7 @@ class Daemon implements RunningDaemon {
         copies: {
           limits: copyLimits,
           lostBlocks,
+          onRewritten: this.#repairs.count,
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,
@@ -322,6 +325,7 @@ class Daemon implements RunningDaemon {
       loopDelays: this.#ticker.delays,
       fencing,
       lostBlocks,
+      onRewritten: this.#repairs.count,
       logger,
     };
     nameMirrors(logger, (uuid) => logs.withUuid(uuid).find(({ dmName }) => dmName !== null)?.dmName ?? null);

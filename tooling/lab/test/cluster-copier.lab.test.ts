@@ -67,6 +67,10 @@ describe('a rebuild in a cluster', () => {
     expect([disks.a, disks.b, disks.c].map((leg) => leg.read().equals(data))).toEqual([true, true, true]);
     const rewritten = nodes.flatMap(({ singled }) => singled.lines().flatMap(({ leg }) => leg ?? []));
     expect(rewritten).toEqual(['a']);
+    const counted = await onAll(
+      async ({ singled }) => ((await singled.status()) as DaemonStatus).logs[0]?.repairs ?? [],
+    );
+    expect(counted.flat()).toMatchObject([{ leg: 'a', isRunning: false }]);
     expect(nodes.flatMap((rig) => rig.errors())).toEqual([]);
     for (const leg of ['a', 'b'] as const) await onAll((rig) => rig.heal(leg));
   });

@@ -15,6 +15,9 @@ let rig: Rig;
 
 const log = async () => (await rig.singled.status()).logs[0];
 const legs = async () => (await log())?.legs?.map(({ name, state }) => `${name} ${state}`);
+const repaired = async (leg: Leg) =>
+  ((await rig.singled.status()) as DaemonStatus).logs[0]?.repairs?.find((one) => one.leg === leg)
+    ?.repairedSectors ?? 0;
 const write = (mib: number) =>
   rig.machine.run(
     `dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=${mib * 256} oflag=direct conv=fsync`,
@@ -144,6 +147,7 @@ describe('after a power cut', () => {
     expect(rig.singled.lines().filter(({ leg }) => leg === 'a')).toMatchObject([
       { level: 'warn', msg: expect.stringMatching(/^leg a could not read .* rewritten from b/) },
     ]);
+    expect([await repaired('a'), await repaired('b')]).toEqual([1024, 0]);
   });
 });
 
@@ -201,7 +205,9 @@ it('a scrub goes on where it was stopped, and rewrites the bad sectors of each l
     done`);
   await spoil('a', 9 * 2048);
   await spoil('b', 12 * 2048 + 8);
+  const [a, b] = [await repaired('a'), await repaired('b')];
   const { stdout } = await rig.ctl('scrub m --rate max');
+  expect([await repaired('a'), await repaired('b')]).toEqual([a + 1024, b + 1024]);
   expect(stdout).toMatch(
     /^m: resumes at 6 %.*\nm: unreadable sectors in 2 of its regions.*\nm: all legs are equal\n$/,
   );
@@ -261,11 +267,15 @@ describe('a sector that no complete leg has', () => {
     const held = disks.b.read(625 * 4096, 4096);
     const read = 'dd if=/dev/mapper/m bs=4k count=1 skip=625 iflag=direct status=none | base64 -w0';
     expect(Buffer.from((await rig.machine.run(read)).stdout, 'base64').equals(held)).toBe(true);
+    // The leg that failed this read is not repaired from the new one.
+    const repairs = async () => ((await rig.singled.status()) as DaemonStatus).logs[0]?.repairs;
+    await expect.poll(repairs, SLOW).toMatchObject([{ leg: 'a', lostSectors: 8 }]);
+    expect(await rig.canRead('a')).toBe(false);
     expect(await lost()).toEqual([{ sector: 5000, sectors: 8 }]);
     expect((await rig.ctl('recover m --forget-lost')).stdout).toContain('no longer reported');
     expect(await lost()).toBeUndefined();
     await rig.machine.run(REWRITE);
-    await rig.becomes('a b in sync');
+    await rig.becomes('b a in sync');
   });
 });
 

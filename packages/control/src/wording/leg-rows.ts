@@ -60,7 +60,7 @@ function recordedRow(log: LogStatus, leg: LegStatus, kernelLegs: readonly Kernel
     condition: trouble ?? repairCondition(leg, repair) ?? BY_STATE[leg.state],
     lackedBytes: isKnown ? regionsLacked(log, leg) * log.regionSizeSectors * SECTOR_BYTES : null,
     staleSince: leg.staleSince,
-    repairedSectors: log.reads === undefined ? null : (repair?.repairedSectors ?? 0),
+    repairedSectors: repair?.repairedSectors ?? 0,
   };
 }
 

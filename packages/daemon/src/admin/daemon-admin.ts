@@ -5,6 +5,7 @@ import type { ClusterService } from '../logs/cluster-service.js';
 import type { DispatchCounters } from '../requests/dispatcher.js';
 import type { RequestObserver } from '../requests/request-observer.js';
 import type { Served } from '../requests/served.js';
+import type { RewriteListener } from '../resync/copy-report.js';
 import type { LostBlocks } from '../resync/lost-blocks.js';
 import type { LiveSettings } from './live-settings.js';
 
@@ -18,5 +19,6 @@ export interface DaemonAdmin {
   /** Absent or null: fencing is off. */
   readonly fencing?: ClusterService['fencing'];
   readonly lostBlocks?: Pick<LostBlocks, 'forget'>;
+  readonly onRewritten?: RewriteListener;
   readonly logger: Logger;
 }

@@ -57,6 +57,7 @@ const LegsParams = z.strictObject({
 });
 const GrowParams = z.strictObject({ log: LogRef, sectors: z.number().int().min(1) });
 const OutdateParams = z.strictObject({ log: LogRef, leg: Identity });
+const RewrittenParams = z.strictObject({ log: LogRef, leg: DeviceNumber, sectors: z.number().int().min(1) });
 const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
 const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
 
@@ -81,6 +82,7 @@ export function operatorMethods(
     outdate: (params) => outdate(daemon, checked(OutdateParams, params)),
     sources: (params) => findSources(theLog(daemon, checked(LogParams, params).log)),
     forgetLost: (params) => forgetLost(daemon, theLog(daemon, checked(LogParams, params).log)),
+    rewritten: (params) => countRewritten(daemon, checked(RewrittenParams, params)),
     permit: () => ({ permit: newPermit() }),
     watch: () => new ControlStream((emit) => new EventWatch(status, emit).start()),
     trace: (params) => trace(daemon, checked(TraceParams, params ?? {})),
@@ -276,6 +278,16 @@ async function outdate(daemon: DaemonAdmin, { log, leg }: z.infer<typeof Outdate
 async function forgetLost({ lostBlocks, logger }: DaemonAdmin, { name: { uuid } }: Served): Promise<unknown> {
   await lostBlocks?.forget(uuid);
   logger.warn({ uuid }, 'an operator has checked the lost sectors: they are no longer reported');
+  return {};
+}
+
+function countRewritten(
+  daemon: DaemonAdmin,
+  { log, leg, sectors }: z.infer<typeof RewrittenParams>,
+): unknown {
+  const { name, recordedLegs } = theLog(daemon, log);
+  const recorded = recordedLegs?.devices.find(({ deviceNumber }) => deviceNumber === leg);
+  daemon.onRewritten?.(name.uuid, { deviceNumber: leg, name: recorded?.name ?? '' }, sectors);
   return {};
 }
 

@@ -103,6 +103,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     onTickNeeded,
     copyLimits: daemon.copyLimits,
     lostBlocks: daemon.lostBlocks,
+    onRewritten: daemon.onRewritten,
     traffic: daemon.traffic ?? (() => null),
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.resetDelay(host),

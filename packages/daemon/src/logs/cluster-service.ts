@@ -6,6 +6,7 @@ import type { DaemonConfig } from '../config/schema.js';
 import type { FailedReadListener } from '../failover/leg-probe.js';
 import type { LateReply } from '../requests/served.js';
 import type { CopyLimits } from '../resync/copy-limits.js';
+import type { RewriteListener } from '../resync/copy-report.js';
 import type { LostBlocks } from '../resync/lost-blocks.js';
 import type { LegTraffic } from '../resync/write-drain.js';
 import type { RuntimeState } from '../state/runtime-state.js';
@@ -20,6 +21,7 @@ export interface ClusterDaemon {
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly copyLimits: CopyLimits;
   readonly lostBlocks: LostBlocks;
+  readonly onRewritten?: RewriteListener | undefined;
   /** Absent: the mirrors are not this machine's devices. */
   readonly traffic?: (() => LegTraffic | null) | undefined;
   /** The runtime state. Null: there is none. */

@@ -173,7 +173,7 @@ function legDetails(metrics: Metrics, take: () => DaemonStatus): void {
     );
   metrics.labelledCounter(
     'dmlog_leg_repaired_sectors_total',
-    'Sectors that a leg could not read, and that were rewritten from another.',
+    'Sectors that were rewritten from another leg after a read error. A copy or a scrub counts all that it rewrites around a bad one.',
     labels,
     ofRepairs('repairedSectors'),
   );

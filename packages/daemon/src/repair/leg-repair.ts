@@ -5,6 +5,7 @@ import type { RepairStatus } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
 import type { RepairableLegs, Rewrite, Served } from '../requests/served.js';
 import { Pace } from '../resync/copy-limits.js';
+import type { LostBlocks } from '../resync/lost-blocks.js';
 
 /** The search reads this much at once, and block by block if that fails. */
 const SEARCH_BYTES = 2 ** 20;
@@ -26,6 +27,7 @@ export interface LegRepairInit {
   /** The log of the mirror's live table. */
   readonly live: () => Served | null;
   readonly withoutRequests: Rewrite['withoutRequests'];
+  readonly lostBlocks: Pick<LostBlocks, 'of'>;
   readonly isPaused: () => boolean;
   readonly bytesPerSecond: () => number;
   readonly logger: Logger;
@@ -87,6 +89,12 @@ export class LegRepair {
     if (this.isRunning) return;
     this.isRunning = true;
     void this.#run();
+  }
+
+  /** A copy or a scrub has rewritten sectors of the leg. */
+  count(name: string, sectors: number): void {
+    this.#name = name || this.#name;
+    this.#repairedSectors += sectors;
   }
 
   close(): void {
@@ -164,16 +172,19 @@ export class LegRepair {
 
   async #rewrite(mirror: Mirror, buffer: Uint8Array): Promise<number> {
     const { log, leg, sources } = mirror;
-    const { withoutRequests, isPaused, isInUse } = this.#init;
+    const { uuid, lostBlocks, withoutRequests, isPaused, isInUse } = this.#init;
     // A log is live before its RESUME is answered, and after a suspend that found no daemon (rule: copy only under a
     // table in use).
     if (!(await isInUse([leg, ...sources]))) return RETRY_MS;
     // A program may have written some of them meanwhile.
     const bad = await unreadableOf(leg, [...this.#bad.values()], buffer);
+    // A rebuilt leg can read a block that its copy has skipped, and never got the data. This disk may give it up yet.
+    const skipped = lostBlocks.of(uuid).map(({ sector }) => sector * SECTOR_BYTES);
     let lost = bad;
     const written: Range[] = [];
     for (const source of sources) {
-      const lacking = await unreadableOf(source, lost, buffer);
+      const unreadable = await unreadableOf(source, lost, buffer);
+      const lacking = lost.filter((block) => unreadable.includes(block) || skipped.includes(block.from));
       const blocks = lost.filter((block) => !lacking.includes(block));
       const isStopped = (): boolean => this.#isClosed || isPaused();
       if (blocks.length > 0)

@@ -5,11 +5,13 @@ import type { FailedReadListener } from '../failover/leg-probe.js';
 import { deviceOf, mirrorLineOf } from '../failover/tables.js';
 import type { RequestHolds } from '../requests/request-holds.js';
 import type { Served } from '../requests/served.js';
+import type { RewriteListener } from '../resync/copy-report.js';
 import { type RuntimeState, sharedRecord } from '../state/runtime-state.js';
 import type { LegRepairInit } from './leg-repair.js';
 import { keptLegsOf, Repairs } from './repairs.js';
 
-interface MirrorRepairsInit extends Pick<LegRepairInit, 'mayUse' | 'isPaused' | 'bytesPerSecond' | 'logger'> {
+interface MirrorRepairsInit
+  extends Pick<LegRepairInit, 'mayUse' | 'lostBlocks' | 'isPaused' | 'bytesPerSecond' | 'logger'> {
   readonly logs: LogRegistry<Served>;
   readonly holds: RequestHolds;
   readonly ask: Dmsetup;
@@ -48,6 +50,9 @@ export class MirrorRepairs {
       () => {},
     );
   };
+
+  readonly count: RewriteListener = (uuid, { deviceNumber, name }, sectors) =>
+    this.#open(uuid)?.of(deviceNumber).count(name, sectors);
 
   /** Call it when a log of an earlier daemon was restored. */
   restored(uuid: string): void {

@@ -44,9 +44,15 @@ export class Repairs {
     return [...this.#repairs.values()].map(({ status }) => status);
   }
 
+  of(deviceNumber: string): LegRepair {
+    const repair = this.#repairs.get(deviceNumber) ?? new LegRepair({ ...this.#init, deviceNumber });
+    this.#repairs.set(deviceNumber, repair);
+    return repair;
+  }
+
   /** A complete leg has failed a read. */
   begin(deviceNumber: string): void {
-    const repair = this.#repairs.get(deviceNumber) ?? new LegRepair({ ...this.#init, deviceNumber });
+    const repair = this.of(deviceNumber);
     this.#repairs.delete(deviceNumber);
     this.#repairs.set(deviceNumber, repair);
     repair.begin();

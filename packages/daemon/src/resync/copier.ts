@@ -20,7 +20,7 @@ import type { Logger } from '../base/logging.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, ServedCopier } from '../requests/served.js';
 import type { CopyLimits } from './copy-limits.js';
-import { CopyReport } from './copy-report.js';
+import { CopyReport, type RewriteListener } from './copy-report.js';
 import { CopyRuns } from './copy-runs.js';
 import type { LostBlocks } from './lost-blocks.js';
 import { type OnDemandInit, OnDemandRebuild } from './on-demand-rebuild.js';
@@ -31,6 +31,7 @@ import type { LegTraffic } from './write-drain.js';
 export interface CopierParts {
   readonly limits: CopyLimits;
   readonly lostBlocks?: LostBlocks | undefined;
+  readonly onRewritten?: RewriteListener | undefined;
   /** Late answers to IN_SYNC and to GET_RESYNC_WORK. */
   readonly replyValue: LateValues;
   readonly replyWork: LateValues;
@@ -128,7 +129,7 @@ export class Copier implements ServedCopier {
     this.#init = init;
     this.#state = decodeResync(init.log.resyncState);
     this.#areMarksUnknown = this.hasAnsweredEarly || init.log.hasLostState;
-    this.#report = new CopyReport(init.uuid, init.logger);
+    this.#report = new CopyReport(init.uuid, init.logger, init.onRewritten);
     this.#onDemand = new OnDemandRebuild(init);
     this.#runs = new CopyRuns({
       log: init.log,

@@ -1,5 +1,5 @@
 import { errorText, SECTOR_BYTES } from '@dmlog/base';
-import type { CopyFailure, LegIo, Range } from '@dmlog/block-device/internal';
+import type { CopyFailure, LegIo, LegPlace, Range } from '@dmlog/block-device/internal';
 import type { Logger } from '../base/logging.js';
 
 /** A disk that fails all reads must not fill the journal. */
@@ -11,20 +11,30 @@ const nameOf = ({ place }: LegIo): string => place.name || place.deviceNumber;
 const sectorsOf = ({ from, length }: Range): string =>
   `sectors ${from / SECTOR_BYTES} to ${(from + length) / SECTOR_BYTES - 1} of the mirror`;
 
+/** Called when sectors of a leg were rewritten, because it could not read some of them. */
+export type RewriteListener = (
+  uuid: string,
+  leg: Pick<LegPlace, 'deviceNumber' | 'name'>,
+  sectors: number,
+) => void;
+
 /** Logs the failures and repairs of one table's copies. */
 export class CopyReport {
   /** Why the copies have stopped, or null. */
   failure: string | null = null;
   readonly #uuid: string;
   readonly #logger: Logger;
+  readonly #onRewritten: RewriteListener | undefined;
   #rewrites = 0;
 
-  constructor(uuid: string, logger: Logger) {
+  constructor(uuid: string, logger: Logger, onRewritten?: RewriteListener) {
+    this.#onRewritten = onRewritten;
     this.#uuid = uuid;
     this.#logger = logger;
   }
 
   rewritten(leg: LegIo, source: LegIo, range: Range): void {
+    this.#onRewritten?.(this.#uuid, leg.place, range.length / SECTOR_BYTES);
     const rewrites = ++this.#rewrites;
     if (rewrites > REWRITES_LOGGED_FIRST && rewrites % REWRITES_LOGGED_EVERY !== 0) return;
     this.#logger.warn(

@@ -61,6 +61,8 @@ export interface ScrubReport {
   readonly different: RegionBitmap;
   /** The legs on which a read failed. */
   readonly unreadable: readonly number[];
+  /** By such a leg: the regions in which it failed. */
+  readonly unreadableRegions: ReadonlyMap<number, RegionBitmap>;
   /** Those of `different` in which only unreadable blocks differ, by a leg that can be read there. */
   readonly mendable: ReadonlyMap<number, RegionBitmap>;
   /** Regions that the log itself calls out of sync: they were not judged. */
@@ -159,6 +161,7 @@ class Scrub {
     return {
       different: this.#different,
       unreadable: [...this.#unreadable.keys()].sort((a, b) => a - b),
+      unreadableRegions: new Map([...this.#unreadable].map(([leg, { regions }]) => [leg, regions])),
       mendable,
       outOfSync: this.#outOfSync,
       undecided: this.#undecided,

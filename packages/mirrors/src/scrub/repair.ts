@@ -117,6 +117,23 @@ export async function rewriteUnreadable(
   return before - different.count;
 }
 
+/**
+ * Has the daemon count the regions that a leg could not read `before`, and that are equal `after` a repair. An older
+ * daemon counts nothing.
+ */
+export async function reportRewritten(
+  { uuid, legs, regionSectors }: ScrubbedMirror,
+  before: ScrubReport,
+  after: ScrubReport,
+  connection: Connection,
+): Promise<void> {
+  for (const [at, regions] of after.isComplete ? before.unreadableRegions : []) {
+    for (const open of [after.different, after.undecided, after.outOfSync]) regions.andNot(open);
+    const params = { log: uuid, leg: legs[at]?.number, sectors: regions.count * regionSectors };
+    if (regions.count > 0) await connection.request('rewritten', params).catch(() => {});
+  }
+}
+
 async function untilCopied(
   uuid: string,
   connection: Connection,

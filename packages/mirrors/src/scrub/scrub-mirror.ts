@@ -12,7 +12,7 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { readLiveLog } from '../labels/disks.js';
 import { Checkpoint } from './checkpoint.js';
 import { type RegionState, type ScrubReport, scrub } from './compare.js';
-import { copyFrom, legNamed, rewriteUnreadable, type ScrubbedMirror } from './repair.js';
+import { copyFrom, legNamed, reportRewritten, rewriteUnreadable, type ScrubbedMirror } from './repair.js';
 
 export const SCRUB_RATE_DEFAULT = '50M';
 /** How often the progress line on a terminal is updated. */
@@ -54,7 +54,8 @@ export async function scrubMirror(
       print(`${mirror.name}: resumes at ${percent} %, where the last scrub stopped\n`);
     const compare = (regions?: RegionBitmap, from?: Checkpoint): Promise<ScrubReport> =>
       scrubOne(mirror, bytesPerSecond, connection, environment, regions, from);
-    let report = await compare(written, checkpoint);
+    const first = await compare(written, checkpoint);
+    let report = first;
     await checkpoint.close(report.isComplete);
     let repaired: RegionBitmap | null = null;
     let mendedCount = 0;
@@ -65,6 +66,7 @@ export async function scrubMirror(
       report = await compare(repaired);
     } else if (report.isComplete)
       mendedCount = await rewriteUnreadable(mirror, report, compare, connection, environment);
+    if (repaired !== null || mendedCount > 0) await reportRewritten(mirror, first, report, connection);
     if (mendedCount > 0) print(mendedText(mirror, report, mendedCount));
     print(textOf(mirror, report, repaired));
     reports.push({ ...reportOf(mirror, report, repaired), fromSector: checkpoint.start, mendedCount });

@@ -6,6 +6,7 @@ import type { IoTable } from '../../logs/device-io.js';
 import type { Reloadable } from '../../logs/reloader.js';
 import type { LateReply, Served } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
+import type { RewriteListener } from '../../resync/copy-report.js';
 import type { LostBlocks } from '../../resync/lost-blocks.js';
 import type { LegTraffic } from '../../resync/write-drain.js';
 import type { RuntimeState } from '../../state/runtime-state.js';
@@ -38,6 +39,7 @@ export interface ClusterParts {
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly copyLimits: CopyLimits;
   readonly lostBlocks: LostBlocks;
+  readonly onRewritten?: RewriteListener | undefined;
   /** Null: the mirrors are not this machine's devices. */
   readonly traffic: () => LegTraffic | null;
   /** The runtime state. Null: there is none. */

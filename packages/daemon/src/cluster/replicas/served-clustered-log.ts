@@ -56,7 +56,10 @@ export class ServedClusteredLog implements Served, HostedLog {
     store: ImageStore | null;
     legs: Legs | null;
     lookup: NameLookup;
-    parts: Pick<ClusterParts, 'reply' | 'replyCount' | 'copyLimits' | 'lostBlocks' | 'traffic' | 'logger'>;
+    parts: Pick<
+      ClusterParts,
+      'reply' | 'replyCount' | 'copyLimits' | 'lostBlocks' | 'onRewritten' | 'traffic' | 'logger'
+    >;
     /** The kernel does not have the log any more. */
     onDiscard: () => void;
   }) {
@@ -73,14 +76,14 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
     const { log, host, legs } = this;
-    const { reply, copyLimits: limits, lostBlocks, logger } = init.parts;
+    const { reply, copyLimits: limits, lostBlocks, onRewritten, logger } = init.parts;
     const { coordinator } = host;
     const kernel = new IdleKernel(host, init.parts.traffic);
     this.kernel = kernel;
     this.copier =
       coordinator === null
         ? undefined
-        : new SharedCopier({ host, coordinator, kernel, limits, lostBlocks, reply, logger });
+        : new SharedCopier({ host, coordinator, kernel, limits, lostBlocks, onRewritten, reply, logger });
     const labelled = this.store?.labelled;
     this.#markable =
       labelled && new MarkableReader(log, labelled, () => host.io.whenServing(() => host.wake()));

@@ -9,7 +9,7 @@ import { legHealthReader } from '../../failover/tables.js';
 import type { DeviceIo } from '../../logs/device-io.js';
 import type { LateReply, ServedCopier } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
-import { CopyReport } from '../../resync/copy-report.js';
+import { CopyReport, type RewriteListener } from '../../resync/copy-report.js';
 import type { LostBlocks } from '../../resync/lost-blocks.js';
 import { BACKGROUND_RUNS, type OpenLegs, type Run, RunningCopies } from '../../resync/running-copies.js';
 import { UncopiedWrites, type WriteQuery } from '../../resync/uncopied-writes.js';
@@ -47,6 +47,7 @@ interface SharedCopierInit {
   >;
   readonly limits: CopyLimits;
   readonly lostBlocks: LostBlocks;
+  readonly onRewritten?: RewriteListener | undefined;
   readonly kernel: Pick<IdleKernel, 'wake'>;
   readonly reply: LateReply;
   readonly logger: Logger;
@@ -90,7 +91,7 @@ export class SharedCopier implements ServedCopier {
     const { parameters, copies } = host.replica;
     this.#init = init;
     this.isAble = suitsCopier(parameters);
-    this.#report = new CopyReport(host.uuid, logger);
+    this.#report = new CopyReport(host.uuid, logger, init.onRewritten);
     this.#queries = new HeldQueries({
       waitOf: (query) => this.#waitOf(query),
       giveUp: (region) => copies.giveUp(region),
