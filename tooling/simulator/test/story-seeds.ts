@@ -699,4 +699,6 @@ export const STORY_SEEDS = [
   14_700_000_113,
   // Without direct reads: bad sectors are rewritten, and later a leg can read nothing and still passes a flush.
   15_109_000_003,
+  // A new log's device fails until its writer's mirror is being removed. Another node starts at that moment.
+  15_204_000_267,
 ];

@@ -65,7 +65,9 @@ export class LegLeader {
     const now = this.#situationOf(facts);
     this.#recordLegChanges(this.#init.machine.step(now));
     const directive = directiveOf(this.#init.machine.state, now);
-    const { image, parameters } = this.#init.replica;
+    const { image, parameters, mirror } = this.#init.replica;
+    // Only a starting writer records the legs of a new log. So a starting node waits until this writer has left.
+    if (mirror === 'suspending' && directive?.legs === null && !now.record.hasFailed) return null;
     const missed = parameters.regionCount - (image?.record.untouched?.count ?? parameters.regionCount);
     const failures = failureCountsOf(this.#init.machine.state, now.nowMs);
     return directive && { ring: this.ring, ...directive, missed, failures };
