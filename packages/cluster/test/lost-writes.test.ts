@@ -301,3 +301,15 @@ it('a flush that outlasts a suspend does not count for what is written after the
   pass(100);
   expect([standing(state, 5), flushes]).toEqual(['clean', 2]);
 });
+
+it('keeps regions marked that were cleared before a FLUSH failed, whose event hides a failed fsync', () => {
+  const { daemon, table, state, pass, write } = live();
+  daemon.holdsFlushes = true;
+  write(4);
+  daemon.replica.controls.failsFlush = true;
+  expect(daemon.ask(table, 'FLUSH')).toBe(5);
+  daemon.holdsFlushes = false;
+  daemon.release();
+  pass(10_000);
+  expect(standing(state, 4)).toBe('marked');
+});

@@ -501,8 +501,11 @@ export class DiskLog extends CoreLog {
    * no dirty region becomes clean before another table has copied it.
    */
   legsFlushed(flushed: boolean, effects: Effects): void {
-    if (flushed && !this.#core.doubts.writesLost) this.#release.cleanOld();
-    else this.#core.loseWrites();
+    const { doubts, lazy } = this.#core;
+    if (!flushed || doubts.writesLost) this.#core.loseWrites();
+    // The event of a failed FLUSH hides that of a leg which has failed an fsync before.
+    else if (doubts.flushFailed) lazy.removeAll();
+    else this.#release.cleanOld();
     this.recordLostWrites(effects);
     this.#legsEnded(flushed, effects);
   }

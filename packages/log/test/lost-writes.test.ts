@@ -144,3 +144,19 @@ describe('regions whose legs were seen to differ', () => {
     expect(next.log.summary()).toMatchObject({ inSyncCount: 12, needsTable: null });
   });
 });
+
+it('keeps regions dirty that were cleared before a FLUSH failed, whose event hides a failed fsync', () => {
+  const host = resumed(new TestHost(`${TEXT} nosync`, LAZY));
+  host.ask(R.MARK_REGION, 3);
+  host.later(R.FLUSH);
+  host.ask(R.CLEAR_REGION, 3);
+  host.failWrites = 5;
+  host.ask(R.MARK_REGION, 4);
+  expect(host.later(R.FLUSH).errno).toBe(5);
+  host.failWrites = 0;
+  pass(host, 0, 60_000);
+  host.ask(R.PRESUSPEND);
+  expect(host.later(R.POSTSUSPEND).errno).toBe(0);
+  expect(host.cleanOnMedia()).toEqual(others);
+  host.log.checkInvariants();
+});

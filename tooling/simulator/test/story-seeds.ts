@@ -701,4 +701,6 @@ export const STORY_SEEDS = [
   15_109_000_003,
   // A new log's device fails until its writer's mirror is being removed. Another node starts at that moment.
   15_204_000_267,
+  // A leg fails an fsync, the kernel clears the region, and then the log device fails a FLUSH.
+  15_500_000_205,
 ];

@@ -76,6 +76,8 @@ export class IoCompletions {
     const core = this.#core;
     const { marks, nowMs, lostWrites } = core;
     if (mayHaveLost) this.#lifecycle.recordLostWrites();
+    // The event of a failed FLUSH hides that of a leg which has failed an fsync before.
+    if (this.#lifecycle.flushFailed) marks.keepAll();
     if (core.member === null) marks.discardFlush();
     this.#group.during(effects, () => {
       core.markLostWrites();
