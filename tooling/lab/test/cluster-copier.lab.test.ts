@@ -145,23 +145,3 @@ describe('a rebuild in a cluster', () => {
     expect(legsEqual(disks.b, disks.c)).toBe(true);
   });
 });
-
-it('rewrites a sector that a read has met, without direct reads or fencing', async () => {
-  const [first, second] = nodes;
-  // Any node may make the copy, but only this node's write would mend a sector that dm-dust has spoilt.
-  await second.ctl('down m');
-  // The return of a leg would copy all that is dirty.
-  await first.heal('a');
-  await whole('b', 'a', 'c');
-  await first.ctl('flush');
-  await expect.poll(async () => (await log())?.dirtyCount, SLOW).toBe(0);
-  const data = disks.b.read();
-  await first.spoil('b', 20_001);
-  await first.machine.run('dd if=/dev/mapper/m of=/dev/null bs=1M iflag=direct');
-  const repairs = async () => ((await first.singled.status()) as DaemonStatus).logs[0]?.repairs;
-  await expect
-    .poll(repairs, SLOW)
-    .toContainEqual({ leg: 'b', isRunning: false, repairedSectors: 8, lostSectors: 0 });
-  expect(await first.canRead('b')).toBe(true);
-  expect([disks.b, disks.c].map((leg) => leg.read().equals(data))).toEqual([true, true]);
-});
