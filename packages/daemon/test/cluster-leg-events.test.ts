@@ -1,9 +1,19 @@
-import { RequestType } from '@dmlog/protocol';
+import { Errno, RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import type { Legs } from '../src/devices/opened-store.js';
 import { clusterOf, replyTo } from './cluster-nodes.js';
-import { ask, becomes, expectOk, KINDS, Machines, REGIONS, value, write } from './clustered-machines.js';
-import type { Kernel, TestLog } from './kernel.js';
+import {
+  ask,
+  becomes,
+  expectOk,
+  KINDS,
+  Machines,
+  REGIONS,
+  SIZE,
+  value,
+  write,
+} from './clustered-machines.js';
+import { errnoOf, type Kernel, type TestLog } from './kernel.js';
 
 /**
  * Fsyncs of a clustered mirror's kernel that fail on a leg: no request tells of them, an event of
@@ -12,6 +22,7 @@ import type { Kernel, TestLog } from './kernel.js';
 
 const [, OF, TEXT] = KINDS[1];
 const NEXT: TestLog = { ...OF, luid: { ...OF.luid, low: OF.luid.low + 100 } };
+const REGION_BYTES = SIZE * 512;
 const LOST = /MAY HAVE LOST WRITES/;
 
 const losses = ({ lines }: Kernel) => lines.filter(({ msg }) => LOST.test(String(msg))).length;
@@ -25,6 +36,37 @@ async function inSync(machines = new Machines([1])): Promise<Machines> {
   await writeAndClear(machines, OF, 1);
   await becomes(async () => machines.device.isClean(1), true);
   return machines;
+}
+
+/** Two nodes in sync, on two legs of zeros. Each kernel has its own count of events. */
+async function twoNodesInSync() {
+  const machines = new Machines([1, 2]);
+  const { device } = machines;
+  const seen = { 1: { name: 'm', events: 7 }, 2: { name: 'm', events: 7 } };
+  const [firstLeg, secondLeg] = [0, 1].map(() => new Uint8Array(REGIONS * REGION_BYTES)) as [
+    Uint8Array,
+    Uint8Array,
+  ];
+  const readable = [firstLeg, secondLeg].map((data) => ({
+    read: async (target: Uint8Array, from: number) => target.set(data.subarray(from, from + target.length)),
+    close: async () => {},
+  }));
+  const open = device.open.bind(device);
+  let opened = 0;
+  device.open = () => {
+    const made = open();
+    const node = ++opened === 1 ? 1 : 2;
+    const mirror: Legs['mirror'] = (done) => setImmediate(() => done(null, seen[node]));
+    return { ...made, legs: { ...made.legs, mirror, open: async () => readable } };
+  };
+  await machines.sync(OF, TEXT);
+  for (const node of [1, 2] as const) {
+    expect(await value(machines.kernel(node), OF, RequestType.GET_SYNC_COUNT)).toBe(REGIONS);
+    seen[node] = { name: 'm', events: 8 };
+  }
+  await writeAndClear(machines, OF, 1);
+  await becomes(async () => device.isClean(1), true);
+  return { machines, seen, secondLeg };
 }
 
 async function writeAndClear(machines: Machines, of: TestLog, region: number): Promise<void> {
@@ -175,24 +217,7 @@ describe('a failed fsync of a clustered mirror', () => {
   });
 
   it('of a node that writes nothing itself keeps dirty what another node wrote and cleared', async () => {
-    const machines = new Machines([1, 2]);
-    const { device } = machines;
-    const seen = { 1: { name: 'm', events: 7 }, 2: { name: 'm', events: 7 } };
-    const open = device.open.bind(device);
-    let opened = 0;
-    device.open = () => {
-      const made = open();
-      const node = ++opened === 1 ? 1 : 2;
-      const mirror: Legs['mirror'] = (done) => setImmediate(() => done(null, seen[node]));
-      return { ...made, legs: { ...made.legs, mirror } };
-    };
-    await machines.sync(OF, TEXT);
-    for (const node of [1, 2] as const) {
-      expect(await value(machines.kernel(node), OF, RequestType.GET_SYNC_COUNT)).toBe(REGIONS);
-      seen[node] = { name: 'm', events: 8 };
-    }
-    await writeAndClear(machines, OF, 1);
-    await becomes(async () => machines.device.isClean(1), true);
+    const { machines, seen } = await twoNodesInSync();
     await write(machines.kernel(1), OF, 5);
     seen[2] = { name: 'm', events: 9 };
     await expectOk(machines.kernel(1), OF, RequestType.CLEAR_REGION, 5);
@@ -203,5 +228,25 @@ describe('a failed fsync of a clustered mirror', () => {
     await becomes(async () => value(machines.kernel(1), OF, RequestType.IS_CLEAN, 5), 0);
     await becomes(async () => machines.device.isClean(5), false);
     expect(losses(machines.kernel(1))).toBe(0);
+  });
+
+  it.for([
+    ['keeps dirty what another node wrote, if the legs differ there', 1, false],
+    ['lets the other node clear, if the legs are equal', 0, true],
+  ] as const)('whose event looks like that of a failed FLUSH %s', async ([, lostByte, isClean]) => {
+    const { machines, seen, secondLeg } = await twoNodesInSync();
+    const { device } = machines;
+    await write(machines.kernel(1), OF, 5);
+    secondLeg[5 * REGION_BYTES] = lostByte;
+    device.failWrites = true;
+    await expectOk(machines.kernel(2), OF, RequestType.MARK_REGION, 7);
+    expect(errnoOf(await ask(machines.kernel(2), OF, RequestType.FLUSH))).toBe(Errno.EIO);
+    seen[2] = { name: 'm', events: 10 };
+    device.failWrites = false;
+    await becomes(async () => errnoOf(await ask(machines.kernel(1), OF, RequestType.FLUSH)), 0);
+    await expectOk(machines.kernel(1), OF, RequestType.CLEAR_REGION, 5);
+    await becomes(async () => device.isClean(5) || losses(machines.kernel(2)) > 0, true);
+    await becomes(async () => clusterOf(machines.kernel(1), OF).members[0]?.marks, 0);
+    expect([device.isClean(5), losses(machines.kernel(2))]).toEqual([isClean, lostByte]);
   });
 });

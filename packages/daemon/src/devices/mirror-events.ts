@@ -55,7 +55,7 @@ interface CountingLog {
 /**
  * Judges the events since the log's last check, and has the log keep the count. Returns an error if a leg has failed.
  *
- * @param hasFailedFlush the log device has failed, which raises an event too.
+ * @param hasFailedFlush the log device has failed, which raises an event too. Only the letters count then.
  */
 export function takeLegFailure(
   log: CountingLog,
@@ -65,7 +65,7 @@ export function takeLegFailure(
 ): Error | null {
   const { counts, hasFailed } = judgeEvents(log.daemonValues, device, isInSync);
   log.setDaemonValues(counts);
-  return hasFailed && !hasFailedFlush ? legFailure(device) : null;
+  return (hasFailedFlush ? device.hasFailedLeg === true : hasFailed) ? legFailure(device) : null;
 }
 
 /** The kernel's worker has not been seen to get a full sync count, and to erase the legs' letters. */

@@ -56,11 +56,13 @@ export class InterruptedFlush {
   }
 
   /**
-   * The runtime state is lost, and with it any failure that the last daemon knew of. The suspects are listed
-   * now, because all regions will count as marked by this node.
+   * This node may have missed a failure, as with a lost runtime state, and no other node knows that. The suspects are
+   * listed now, because all regions may soon count as marked by this node.
    */
   suspectDirty(regions: LogRegions): void {
-    this.#suspects = unflushedOf(regions);
+    const suspects = unflushedOf(regions);
+    if (this.#suspects instanceof RegionBitmap) suspects.or(this.#suspects);
+    this.#suspects = suspects;
     this.wasOwn = true;
     this.keep(true);
   }
@@ -148,7 +150,7 @@ const notYet = (why: string): Error =>
 
 /** The error names no leg, because any of them may have lost writes. */
 function lost(what: string): Error {
-  const message = `a daemon or node ended before it reported its last flush, and the legs ${what}`;
+  const message = `the result of a flush was lost, and the legs ${what}`;
   return new LostWritesError([], new DeviceError('ERR_LEG_LOST_WRITES', '', message));
 }
 

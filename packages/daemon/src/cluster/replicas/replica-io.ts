@@ -36,6 +36,7 @@ export class ReplicaIo {
   /** Null for a core log, which flushes no legs. */
   readonly #checks: ClearChecks | null;
   #hasFoundLostState = false;
+  #hasFoundFailedFlush = false;
 
   constructor(init: ReplicaIoInit) {
     const { replica, io, wake } = init;
@@ -58,6 +59,7 @@ export class ReplicaIo {
   /** Call it after each step of the replica. */
   afterStep(): void {
     this.#findLostState();
+    this.#findFailedFlush();
     this.#checks?.afterStep();
   }
 
@@ -75,6 +77,18 @@ export class ReplicaIo {
     this.#hasFoundLostState = true;
     io.interrupted?.suspectDirty(regionsOf(state));
     this.#checks?.coverLostState();
+  }
+
+  /**
+   * The event of a failed FLUSH hides that of a leg which has failed an fsync. This node's own regions stay dirty, but
+   * the leg may have lost what other nodes wrote.
+   */
+  #findFailedFlush(): void {
+    const { replica, io } = this.#init;
+    if (replica.hasFailedFlush === this.#hasFoundFailedFlush || replica.state === null) return;
+    this.#hasFoundFailedFlush = replica.hasFailedFlush;
+    if (replica.hasFailedFlush && replica.state.nodes.size > 1)
+      io.interrupted?.suspectDirty(regionsOf(replica.state));
   }
 
   write(): void {
@@ -159,11 +173,12 @@ export class ReplicaIo {
     // Only this node knows that the legs have to be compared, so the others must wait for its table.
     if (hasNoIo)
       return void setImmediate(() => done(replica.mirror === 'suspended' || io.interrupted?.wasOwn !== true));
+    const { hasFailedFlush } = replica;
     io.checkLegs((outcome) => {
       // The kernel counts one event for a leg, however often that leg fails.
       const hasFailed = outcome === 'lost' || replica.mayHaveLostWrites;
       if (hasFailed) step((effects) => replica.legsSeen(true, effects));
-      done(hasFailed || outcome !== 'missed');
+      done(hasFailed || (outcome !== 'missed' && replica.hasFailedFlush === hasFailedFlush));
     }, isForOthers);
   }
 
