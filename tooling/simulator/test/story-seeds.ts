@@ -703,4 +703,6 @@ export const STORY_SEEDS = [
   15_204_000_267,
   // A leg fails an fsync, the kernel clears the region, and then the log device fails a FLUSH.
   15_500_000_205,
+  // A node begins to join with the old legs. The other records a replacement, and crashes.
+  15_604_000_001,
 ];

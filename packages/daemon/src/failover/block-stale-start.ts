@@ -33,6 +33,8 @@ interface StaleStart {
   /** If the mirror is in use, the caller waits for its log device, and logs that. */
   readonly awaitsLog?: boolean;
   readonly isLabelled?: boolean;
+  /** No leg lacks data. A table from the present record would start. */
+  readonly isOutdated?: boolean;
 }
 
 export interface DmsetupPair {
@@ -49,7 +51,7 @@ export interface DmsetupPair {
 export async function stopStart(
   dmsetup: DmsetupPair,
   logger: Logger,
-  { uuid, why, rightFirst, waits, awaitsLog, isLabelled }: StaleStart,
+  { uuid, why, rightFirst, waits, awaitsLog, isLabelled, isOutdated }: StaleStart,
   leavesOpen = false,
 ): Promise<boolean> {
   try {
@@ -70,10 +72,11 @@ export async function stopStart(
       isLabelled === true
         ? `take it down, then dmlogctl up ${name} --force`
         : `dmlogctl mirror create ${name} --sync sync, that leg first`;
-    const next =
-      rightFirst !== null
-        ? 'it gets the same table with the right leg first'
+    const remedy =
+      isOutdated === true
+        ? `run dmlogctl up ${name} again`
         : `${meanwhile}to begin with what the first leg of a table has all the same, and lose the rest: ${force}`;
+    const next = rightFirst !== null ? 'it gets the same table with the right leg first' : remedy;
     logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
     // The correction is deferred, because both creation and reload wait until RESUME is answered.
     if (rightFirst !== null && (kind === 'removed' || !leavesOpen))

@@ -171,6 +171,11 @@ export class LegCoordinator {
     return this.#follower.state.wasVerified;
   }
 
+  /** This node's first table has found the mirror up on another node. So it is no operator's choice of new legs. */
+  get isLateStart(): boolean {
+    return !this.hasVerifiedTable && this.#notes.hasSeenLegs;
+  }
+
   /** This node's table was not compared with the group's legs yet, or has to be replaced. */
   get hasUnverifiedTable(): boolean {
     if (this.directive?.off != null || this.hasVerifiedTable) return false;

@@ -41,6 +41,11 @@ export class LegNotes {
     return [...this.#lastReports].flatMap(([nodeId, report]) => (this.reports.has(nodeId) ? [] : report));
   }
 
+  /** Some node has had a directive with legs since this node joined the group. */
+  get hasSeenLegs(): boolean {
+    return [...this.#lastReports.values()].some(({ key }) => key !== '');
+  }
+
   /** Those whose kernels still have the mirror. Only they may know that a leg has lost its cache. */
   get absentReports(): Report[] {
     const nodeIds = [...(this.#host.replica.state?.nodes.keys() ?? [])];

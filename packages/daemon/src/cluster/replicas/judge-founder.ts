@@ -26,6 +26,7 @@ const RESTART_MS = 3000;
  */
 const RECONNECT_MS = 10_000;
 
+const OUTDATED_TABLE = 'another node has changed its legs or its length since this table was made';
 const UNPROVEN_START = `${UNPROVEN}: run dmlogctl up again`;
 const UNPROVEN_IN_USE = `${UNPROVEN}: bring that leg back. Or take the mirror down everywhere, reboot the nodes whose I/O waits, and run dmlogctl up --force`;
 
@@ -148,8 +149,9 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
     }
     const corrected = isRead && isFounding ? coordinator?.devices.labelled?.recordForStart : null;
     if (corrected != null) writeImageRecord(image, corrected);
-    const found = isRead ? await refusePulled(await check(), coordinator) : null;
-    if (!isFounding) return found;
+    const probed = isRead ? await refusePulled(await check(), coordinator) : null;
+    if (!isFounding) return probed;
+    const found = probed && refuseReplaced(probed, image, founder);
     // A ring change voids a refusal, and the legs of a device that is being removed cannot be probed again.
     if (found === null && replica.mirror === 'resuming' && founder.stoppedStart) return founder.stoppedStart;
     // `dmlogctl up` leaves the proof to the group if another node is in it. But that node may have been waiting
@@ -178,6 +180,7 @@ function judgeTable(founder: Founder, image: Uint8Array, logger: Logger): Judge 
         rightFirst,
         isLabelled,
         awaitsLog,
+        isOutdated: why === OUTDATED_TABLE,
       });
       // A refused reload would read its first leg, which may be stale or dead.
       if (awaitsLog && !isRemoved) {
@@ -296,7 +299,21 @@ function refuseShorter(
   parameters: LogParameters,
 ): ImageSubject | null {
   if (subject === null || !hasGrown(image, parameters)) return subject;
-  return refused(subject, 'the mirror has grown: run dmlogctl up again');
+  return refused(subject, OUTDATED_TABLE);
+}
+
+/** Another node has taken a leg out of the mirror since this table was made, and has died. */
+function refuseReplaced(
+  subject: ImageSubject,
+  image: Uint8Array,
+  { replica, coordinator }: Founder,
+): ImageSubject {
+  if (replica.mirror !== 'resuming' || coordinator?.isLateStart !== true) return subject;
+  const record = readImageRecord(image);
+  const isRemoved = (identity: string | null): boolean =>
+    identity !== null && record?.legs.includes(identity) === false;
+  if (sharedOf(record) === null || !subject.legs.some(isRemoved)) return subject;
+  return refused(subject, OUTDATED_TABLE);
 }
 
 /** Like {@link isProven}, and tells the operator of a failure. */
