@@ -58,6 +58,11 @@ export class Harm {
     this.#isFirstAlone ||= isTarget && !this.readsTargetsLast;
   }
 
+  /** The operator has taken this disk out of the mirror. */
+  replaced(disk: Disk): void {
+    this.#sound = this.#sound.filter((one) => one !== disk);
+  }
+
   noteRebuild(): void {
     this.#mayRebuild = true;
   }

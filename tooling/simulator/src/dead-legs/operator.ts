@@ -73,6 +73,7 @@ export class LegOperator {
       disks.push(disk);
       this.#successors.delete(old);
       this.#former.set(old, disk);
+      if (this.#site.parameters.clustered) this.#site.harm.replaced(old);
       this.#site.ledger.copyAll();
       for (const { mapper } of hosts) mapper.plug(disk);
     }
