@@ -78,7 +78,7 @@ export const askSources = (connection: Connection, log?: string): Promise<string
     () => [],
   );
 
-const unlessOlderDaemon = (error: { code?: unknown }): Promise<null> =>
+export const unlessOlderDaemon = (error: { code?: unknown }): Promise<null> =>
   error.code === 'ERR_CONTROL_UNKNOWN_METHOD' ? Promise.resolve(null) : Promise.reject(error);
 
 /**

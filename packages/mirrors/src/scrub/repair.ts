@@ -1,5 +1,5 @@
 import { errorText, POLL_MS, pollFor } from '@dmlog/base';
-import type { RegionBitmap } from '@dmlog/bitmap';
+import { RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import type { MirrorLine } from '@dmlog/device-mapper';
@@ -8,7 +8,7 @@ import { withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellQuote } from '../common/shell-line.js';
 import { probeDevice } from '../devices/block-device.js';
-import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
+import { LEG_CHANGE_TIMEOUT_MS, unlessOlderDaemon } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { readMirror } from '../tables/live-table.js';
@@ -111,8 +111,7 @@ export async function rewriteUnreadable(
     }
     const after = await compare(regions);
     if (!after.isComplete) break;
-    for (const open of [after.different, after.undecided, after.outOfSync]) regions.andNot(open);
-    different.andNot(regions);
+    different.andNot(equalAmong(regions, after));
   }
   return before - different.count;
 }
@@ -126,12 +125,23 @@ export async function reportRewritten(
   before: ScrubReport,
   after: ScrubReport,
   connection: Connection,
+  environment: MirrorEnvironment,
 ): Promise<void> {
-  for (const [at, regions] of after.isComplete ? before.unreadableRegions : []) {
-    for (const open of [after.different, after.undecided, after.outOfSync]) regions.andNot(open);
-    const params = { log: uuid, leg: legs[at]?.number, sectors: regions.count * regionSectors };
-    if (regions.count > 0) await connection.request('rewritten', params).catch(() => {});
+  const warn = (error: unknown): void =>
+    environment.error(`dmlogctl: the daemon has not counted the rewritten sectors: ${errorText(error)}\n`);
+  for (const [at, unreadable] of after.isComplete ? before.unreadableRegions : []) {
+    const sectors = equalAmong(unreadable, after).count * regionSectors;
+    const params = { log: uuid, leg: legs[at]?.number, sectors };
+    if (sectors > 0) await connection.request('rewritten', params).catch(unlessOlderDaemon).catch(warn);
   }
+}
+
+/** Those of the compared `regions` that the report shows as equal. */
+function equalAmong(regions: RegionBitmap, { different, undecided, outOfSync }: ScrubReport): RegionBitmap {
+  const equal = new RegionBitmap(regions.regionCount);
+  equal.copyFrom(regions);
+  for (const open of [different, undecided, outOfSync]) equal.andNot(open);
+  return equal;
 }
 
 async function untilCopied(

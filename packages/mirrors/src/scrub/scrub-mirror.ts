@@ -66,7 +66,8 @@ export async function scrubMirror(
       report = await compare(repaired);
     } else if (report.isComplete)
       mendedCount = await rewriteUnreadable(mirror, report, compare, connection, environment);
-    if (repaired !== null || mendedCount > 0) await reportRewritten(mirror, first, report, connection);
+    if (repaired !== null || mendedCount > 0)
+      await reportRewritten(mirror, first, report, connection, environment);
     if (mendedCount > 0) print(mendedText(mirror, report, mendedCount));
     print(textOf(mirror, report, repaired));
     reports.push({ ...reportOf(mirror, report, repaired), fromSector: checkpoint.start, mendedCount });
