@@ -53,7 +53,8 @@ export async function changeLabelledLegs(
   const isLeg = legs.some(
     ({ deviceNumber, state }) => state !== 'missing' && deviceNumber === device?.number,
   );
-  const old = change.old === undefined ? null : await oldLeg(name, change.old, legs, isLeg);
+  const old =
+    change.old === undefined ? await missingLegOn(device, legs) : await oldLeg(name, change.old, legs, isLeg);
   if (isLeg && old?.state !== 'missing' && old?.deviceNumber === device?.number)
     throw refusal(`${change.new} is a leg of ${name} already`);
   const count = legs.length + (device === null || isLeg ? 0 : 1) - (old === null ? 0 : 1);
@@ -74,7 +75,7 @@ export async function changeLabelledLegs(
     environment.out(`${name}: ${device.path} is now a leg, and gets all data that was ever written\n`);
   } else if (old !== null) await applyChange(mirror, null, old);
   await onAdded();
-  if (old !== null) environment.out(`${name}: ${old.name} is no longer a leg\n`);
+  if (old !== null && change.old !== undefined) environment.out(`${name}: ${old.name} is no longer a leg\n`);
   if (device === null || !flags.wait) return ExitCode.OK;
   return waitInSync(connect(), [line.log.uuid ?? name], { ...flags, added: device.number }, environment);
 }
@@ -122,6 +123,18 @@ async function legsOf(mirror: LabelledMirror): Promise<readonly LegStatus[]> {
   const legs = log?.legs ?? [];
   if (legs.length > 0) return legs;
   throw refusal(`the daemon does not know the legs of ${name} now: see dmlogctl status`, ExitCode.NOT_DONE);
+}
+
+/** The missing leg that this disk was. An added disk gets a new id, so that leg could never return. */
+async function missingLegOn(
+  device: ProbedDevice | null,
+  legs: readonly LegStatus[],
+): Promise<LegStatus | null> {
+  const reading = device && (await tryLabelOf(device.number));
+  const id = reading?.kind === 'label' ? reading.label.leg : undefined;
+  return (
+    legs.find(({ identity, state }) => id !== undefined && identity === id && state === 'missing') ?? null
+  );
 }
 
 /**
