@@ -54,6 +54,7 @@ class Group {
     if (effects.some(({ kind }) => kind === 'record')) this.record = { ...this.record, state: 'to-change' };
     return effects.map((effect) => {
       if (effect.kind === 'record') return `record ${textOf(effect.legs)}`;
+      if (effect.kind === 'flapping') return `out for ${effect.waitMs ?? 'good'}`;
       return effect.kind === 'dirty' ? `dirty ${effect.regions}` : effect.kind;
     });
   }
@@ -144,7 +145,7 @@ describe.each([1, 3])('a group of %i', (nodes) => {
     expect(nameless.change()).toContain('record ABc|');
   });
 
-  it('gives up a leg that keeps failing, and says so once', () => {
+  it('delays and then gives up a leg that keeps failing, and says so once', () => {
     const group = new Group('AB', nodes);
     const returns: string[][] = [];
     for (let failure = 0; failure < RETURNS_MAX; failure++) {
@@ -158,9 +159,9 @@ describe.each([1, 3])('a group of %i', (nodes) => {
     const back = ['dirty missed', 'record Ab|'];
     expect(returns).toEqual([
       [...back, 'an hour'],
-      ['an hour', ...back],
-      ['an hour', ...back],
-      ['give-up', 'an hour'],
+      ['out for 60000', 'an hour', ...back],
+      ['out for 240000', 'an hour', ...back],
+      ['out for good', 'an hour'],
     ]);
   });
 });
@@ -177,9 +178,20 @@ it('gives up a flapping leg although the writer changes after each failure, and 
     group.nowMs += 3_600_000;
     group.change();
   }
-  expect(effects).toEqual(['dirty missed', 'record Ab|', 'give-up']);
+  expect(effects).toEqual(['dirty missed', 'record Ab|', 'out for 60000', 'out for 240000', 'out for good']);
   const repeated = inheritFailures(group.state, { b: RETURNS_MAX }, group.nowMs + REMEMBERED_MS);
   expect(failureCountsOf(repeated, group.nowMs + REMEMBERED_MS)).toEqual({});
+});
+
+it('lets a leaving writer that finds no record of legs turn failover off only if the log device has failed', () => {
+  const group = new Group('AB', 2);
+  group.record = { ...group.record, legs: null };
+  group.step();
+  expect(group.directive?.off).toMatch(/identity/);
+  group.facts = { isLeaving: true };
+  expect(group.directive).toBeNull();
+  group.record = { ...group.record, hasFailed: true };
+  expect(group.directive?.legs).toBeNull();
 });
 
 it('cancels a halt that a node does not follow, and pauses before the next', () => {

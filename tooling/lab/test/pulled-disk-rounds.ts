@@ -103,8 +103,10 @@ export class PulledDiskRounds {
     const busy = alive.filter(({ nodeId }) => nodeId !== chosen.node.id);
     await Promise.all(busy.map((writer) => writer.more(50)));
 
+    const before = new Map(survivors.map(({ rig }) => [rig, rig.singled.lines().length]));
     for (const { scsi } of lacking.filter((one) => survivors.includes(one))) await scsi.plug(leg);
     await this.#reboot(dying);
+    const isAdded = await this.#takeBack(leg, before);
     await this.#becomesWhole();
     await Promise.all(alive.map((writer) => writer.more(20)));
     for (const check of checks) expect(check.running, check.output()).toBe(true);
@@ -112,7 +114,7 @@ export class PulledDiskRounds {
     await Promise.all(alive.map((writer) => writer.end()));
     await this.#becomesWhole();
     this.#compareLegs();
-    return `${leg} is pulled, ${event}, beginning with node ${chosen.node.id}`;
+    return `${leg} is pulled, ${event}, beginning with node ${chosen.node.id}${isAdded ? ', and is added by hand' : ''}`;
   }
 
   /** Each boot finds the disks in another order. */
@@ -140,6 +142,25 @@ export class PulledDiskRounds {
     const booted = await Promise.all(dead.map(({ node }) => this.#setUp(node)));
     for (const one of booted) this.#nodes[one.node.id - 1] = one;
     for (const one of booted) await this.#up(one);
+  }
+
+  /**
+   * The daemon leaves a leg that keeps failing out for minutes, and says so. True: the leg was added by hand for that.
+   *
+   * @param before the number of lines that each daemon had logged before the leg was plugged.
+   */
+  async #takeBack(leg: Leg, before: ReadonlyMap<Rig, number>): Promise<boolean> {
+    const [{ rig, scsi }] = this.#nodes as [Node];
+    const isFlapping = (): boolean =>
+      this.#nodes
+        .flatMap((node) => node.rig.singled.lines().slice(before.get(node.rig) ?? 0))
+        .some(({ msg }) => /is there again, and has failed/.test(`${msg}`));
+    const isBack = async (): Promise<boolean> =>
+      (await logsOf(rig))[0]?.legs?.every(({ state }) => state !== 'missing') === true;
+    await expect.poll(async () => isFlapping() || (await isBack()), SLOW).toBe(true);
+    if (!isFlapping()) return false;
+    await rig.ctl(`leg add m ${scsi.pathOf(leg)} --no-wait`);
+    return true;
   }
 
   async #becomesWhole(): Promise<void> {

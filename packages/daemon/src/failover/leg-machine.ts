@@ -13,7 +13,7 @@ import {
 import { type LoggedMirror, logFlapping } from './messages.js';
 
 /** The effects on the mirror's log. The caller performs them in their order. */
-export type LogEffect = Exclude<LegEffect, { kind: 'give-up' }>;
+export type LogEffect = Exclude<LegEffect, { kind: 'flapping' }>;
 
 /** Runs the state machine of legs for one mirror, local or clustered. */
 export class LegMachine {
@@ -49,8 +49,7 @@ export class LegMachine {
 
   #advance({ state, effects }: LegStep): LogEffect[] {
     this.#state = state;
-    for (const effect of effects)
-      if (effect.kind === 'give-up') logFlapping(this.#mirror, effect.leg, effect.failures);
-    return effects.filter((effect) => effect.kind !== 'give-up');
+    for (const effect of effects) if (effect.kind === 'flapping') logFlapping(this.#mirror, effect);
+    return effects.filter((effect) => effect.kind !== 'flapping');
   }
 }

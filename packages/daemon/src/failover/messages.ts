@@ -1,7 +1,7 @@
 /** What the daemon logs when the legs of a mirror change. */
 
 import { errorText } from '@dmlog/base';
-import { type Leg, namesOf } from '@dmlog/legs/internal';
+import { type Leg, type LegEffect, namesOf } from '@dmlog/legs/internal';
 import type { Logger } from '../base/logging.js';
 
 export interface LoggedMirror {
@@ -38,11 +38,20 @@ export function logAdded({ uuid, name, logger }: LoggedMirror, added: readonly L
   );
 }
 
-export function logFlapping({ uuid, logger }: LoggedMirror, leg: Leg, failures: number): void {
-  logger.error(
-    { uuid, leg: leg.name },
-    `leg ${namesOf([leg])} is there again, and has failed ${failures} times: it is not taken back. Replace it`,
-  );
+export function logFlapping(
+  { uuid, logger }: LoggedMirror,
+  { leg, failures, waitMs }: Extract<LegEffect, { kind: 'flapping' }>,
+): void {
+  const what = `leg ${namesOf([leg])} is there again, and has failed ${failures} times`;
+  const command = 'dmlogctl leg add <mirror> <disk>';
+  const about = { uuid, leg: leg.name };
+  if (waitMs === null)
+    logger.error(about, `${what}: it is not taken back. Replace it, or if the cause is repaired: ${command}`);
+  else
+    logger.warn(
+      about,
+      `${what}: it is taken back if it stays for ${waitMs / 1000} s. To rebuild it now: ${command}`,
+    );
 }
 
 /** `isNew`: the last attempt did not fail for the same reason. */

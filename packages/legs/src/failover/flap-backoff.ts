@@ -41,6 +41,12 @@ export function legFailed(before: FlapState, nowMs: number): FlapState {
   return { failedAt: [...recentFailures(before, nowMs), nowMs].slice(-RETURNS_MAX), thereSince: null };
 }
 
+/** How long a leg with so many recent failures must be present before its return. Null: it stays out. */
+export function steadyMsAfter(failures: number): number | null {
+  if (failures >= RETURNS_MAX) return null;
+  return failures < 2 ? 0 : STEADY_MS * 4 ** (failures - 2);
+}
+
 /**
  * Decides after a probe of the leg. `take`: take it back now. `given-up`: the leg is present, but failed too
  * often.
@@ -53,8 +59,7 @@ export function legSeen(
   if (!isThere) return { next: { ...before, thereSince: null }, verdict: 'wait' };
   const thereSince = before.thereSince ?? nowMs;
   const next = { ...before, thereSince };
-  const failures = recentFailures(before, nowMs).length;
-  if (failures >= RETURNS_MAX) return { next, verdict: 'given-up' };
-  const steadyMs = failures < 2 ? 0 : STEADY_MS * 4 ** (failures - 2);
+  const steadyMs = steadyMsAfter(recentFailures(before, nowMs).length);
+  if (steadyMs === null) return { next, verdict: 'given-up' };
   return { next, verdict: nowMs - thereSince >= steadyMs ? 'take' : 'wait' };
 }

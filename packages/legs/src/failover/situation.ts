@@ -43,6 +43,8 @@ export interface Situation {
   readonly isFirstAhead: boolean;
   /** All regions are in sync. Absent: unknown. */
   readonly isInSync?: boolean;
+  /** The deciding node is suspending its mirror, and may leave. */
+  readonly isLeaving?: boolean;
   /** The last `dirty` effect is complete. */
   readonly areLackingDirty: boolean;
   /** Differs from that of each earlier state machine of this mirror. It names the halts. */

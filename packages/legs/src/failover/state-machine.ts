@@ -21,6 +21,7 @@ import {
   legSeen,
   NO_FLAPS,
   recentFailures,
+  steadyMsAfter,
   withFailureCount,
 } from './flap-backoff.js';
 import { requestedSectors, whyNotGrow } from './growth.js';
@@ -89,8 +90,13 @@ export type LegEffect =
   | { readonly kind: 'dirty'; readonly regions: 'all' | 'missed' }
   /** Have the next write give a copy of the log to each leg that takes it. */
   | { readonly kind: 'retry-log' }
-  /** Tell the operator that this leg is present again, and has failed too often. */
-  | { readonly kind: 'give-up'; readonly leg: Leg; readonly failures: number };
+  /** Tell the operator that this leg is present again, and stays out for its failures. `waitMs`: see `steadyMsAfter`. */
+  | {
+      readonly kind: 'flapping';
+      readonly leg: Leg;
+      readonly failures: number;
+      readonly waitMs: number | null;
+    };
 
 export interface LegStep {
   readonly state: LegState;
@@ -139,6 +145,8 @@ export function directiveOf(
   now: Situation,
 ): Pick<Directive, 'legs' | 'isTentative' | 'isUnread' | 'off' | 'halt' | 'obstacle'> | null {
   if (legs === undefined) return null;
+  // Only a starting writer records the legs of a new log. So a starting node waits until this writer has left.
+  if (legs === null && now.isLeaving === true && !now.record.hasFailed) return null;
   const { nodes = [], growth } = change?.phase === 'halting' ? change : {};
   const halt = change && { id: change.id, nodes, growth };
   const directive = { legs, off: null, halt, obstacle, ...(isTentative && { isTentative }) };
@@ -254,8 +262,9 @@ function planReturn(
     const before = flapsOf(draft, leg.id);
     const { next, verdict } = legSeen(before, support !== 'few', nowMs);
     setFlaps(draft, leg.id, next);
-    if (verdict === 'given-up' && before.thereSince === null)
-      draft.effects.push({ kind: 'give-up', leg, failures: next.failedAt.length });
+    const failures = recentFailures(next, nowMs).length;
+    if (verdict !== 'take' && before.thereSince === null && next.thereSince !== null)
+      draft.effects.push({ kind: 'flapping', leg, failures, waitMs: steadyMsAfter(failures) });
     return verdict === 'take' && (support === 'all' || nowMs - (next.thereSince ?? nowMs) >= graceMs);
   });
   return back.length === 0 ? null : withLegsBack(legs, back);

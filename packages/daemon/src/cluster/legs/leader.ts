@@ -65,9 +65,7 @@ export class LegLeader {
     const now = this.#situationOf(facts);
     this.#recordLegChanges(this.#init.machine.step(now));
     const directive = directiveOf(this.#init.machine.state, now);
-    const { image, parameters, mirror } = this.#init.replica;
-    // Only a starting writer records the legs of a new log. So a starting node waits until this writer has left.
-    if (mirror === 'suspending' && directive?.legs === null && !now.record.hasFailed) return null;
+    const { image, parameters } = this.#init.replica;
     const missed = parameters.regionCount - (image?.record.untouched?.count ?? parameters.regionCount);
     const failures = failureCountsOf(this.#init.machine.state, now.nowMs);
     return directive && { ring: this.ring, ...directive, missed, failures };
@@ -100,6 +98,7 @@ export class LegLeader {
       areLackingDirty: isDirtying && this.#areLackingDirty(),
       term: `${this.ring}.${state.position}`,
       graceMs,
+      isLeaving: replica.mirror === 'suspending',
     };
   }
 
