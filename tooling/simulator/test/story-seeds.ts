@@ -705,4 +705,6 @@ export const STORY_SEEDS = [
   15_500_000_205,
   // A node begins to join with the old legs. The other records a replacement, and crashes.
   15_604_000_001,
+  // The last leg fails during a reload, and again in its rebuild. The first leg dies before reads are direct.
+  14_709_000_313,
 ];

@@ -100,6 +100,7 @@ export class LocalResync {
       },
       readLetters: init.probe && legHealthReader(init.probe.ask, init.uuid),
       isBypassed: () => init.areReadsDirect(init.uuid),
+      isGated: () => this.gate !== null && !log.hasLostState,
       endsEarlierIo: () => endsEarlierIo(deviceNumbers().slice(0, mirror.recorded?.inTable)),
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>

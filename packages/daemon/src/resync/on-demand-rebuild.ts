@@ -21,6 +21,8 @@ export interface OnDemandInit {
   readonly readLetters?: (() => Promise<readonly SeenLeg[]>) | undefined;
   /** Whether no read enters the mirror. Absent: reads may. */
   readonly isBypassed?: () => boolean;
+  /** No read meets a write in this table (`RebuildGate`), so the kernel asks before each read. Absent: reads may. */
+  readonly isGated?: () => boolean;
   /** Waits for the I/O that could give a leg a letter before the kernel has chosen one. False: a leg hangs. */
   readonly endsEarlierIo?: () => Promise<boolean>;
 }
@@ -96,7 +98,8 @@ export class OnDemandRebuild {
     // Once a leg has failed, the kernel holds each write to a region that is out of sync (dm-raid1.c, do_writes).
     if (hasSource ? stale.includes(next) : next !== 0) return { mode: ResyncMode.KERNEL, legs: this.failed };
     const readable = stale.filter((place) => seen[place]?.health === 'A');
-    const needsCopy = !areReadLast(readable, sources) || (next === 0 && !sources.includes(0));
+    const mayReadUnasked = this.#init.isGated?.() !== true && !areReadLast(readable, sources);
+    const needsCopy = mayReadUnasked || (next === 0 && !sources.includes(0));
     if (hasSource && needsCopy) return this.#end(true, sources, targets);
     return this.#allow(regions);
   }
