@@ -250,3 +250,38 @@ describe('a failed fsync of a clustered mirror', () => {
     expect([device.isClean(5), losses(machines.kernel(2))]).toEqual([isClean, lostByte]);
   });
 });
+
+it.for([
+  ['keeps dirty what another node wrote, if the legs differ there', 1, false],
+  ['lets the other node clear, if the legs are equal', 0, true],
+] as const)('a daemon that dies in the flush of a suspend %s', async ([, lostByte, isClean]) => {
+  const { machines, secondLeg } = await twoNodesInSync();
+  const { device } = machines;
+  await write(machines.kernel(1), OF, 5);
+  await becomes(async () => clusterOf(machines.kernel(2), OF).members[0]?.marks, 1);
+  const { legFlushes } = device;
+  device.beforeLegsFlushed = () => new Promise(() => {});
+  await expectOk(machines.kernel(2), OF, RequestType.PRESUSPEND);
+  machines.kernel(2).send(OF, RequestType.POSTSUSPEND, new Uint8Array());
+  await becomes(async () => device.legFlushes > legFlushes, true);
+  await machines.kernel(2).daemon.stop('death');
+  secondLeg[5 * REGION_BYTES] = lostByte;
+  device.beforeLegsFlushed = async () => {};
+  await expectOk(machines.kernel(1), OF, RequestType.CLEAR_REGION, 5);
+  await expectOk(await machines.start(2), OF, RequestType.POSTSUSPEND);
+  await becomes(async () => clusterOf(machines.kernel(1), OF).members[0]?.marks, 0);
+  expect(await value(machines.kernel(1), OF, RequestType.IS_CLEAN, 5)).toBe(Number(isClean));
+});
+
+it('a node that cannot check the legs at its suspend keeps dirty what another node wrote', async () => {
+  const { machines } = await twoNodesInSync();
+  await write(machines.kernel(1), OF, 5);
+  await becomes(async () => clusterOf(machines.kernel(2), OF).members[0]?.marks, 1);
+  machines.device.failLegs = Object.assign(new Error('not now'), { code: 'ERR_LEG_FLUSH' });
+  for (const type of [RequestType.PRESUSPEND, RequestType.POSTSUSPEND])
+    await expectOk(machines.kernel(2), OF, type);
+  machines.device.failLegs = false;
+  await expectOk(machines.kernel(1), OF, RequestType.CLEAR_REGION, 5);
+  await becomes(async () => clusterOf(machines.kernel(1), OF).members[0]?.marks, 0);
+  expect(await value(machines.kernel(1), OF, RequestType.IS_CLEAN, 5)).toBe(0);
+});

@@ -707,4 +707,6 @@ export const STORY_SEEDS = [
   15_604_000_001,
   // The last leg fails during a reload, and again in its rebuild. The first leg dies before reads are direct.
   14_709_000_313,
+  // A daemon dies in the last flush of a suspend, which fails. The next one gets POSTSUSPEND before it has a state.
+  15_700_000_183,
 ];

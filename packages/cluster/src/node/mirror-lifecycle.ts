@@ -58,6 +58,8 @@ export class MirrorLifecycle {
    * no process has received it. It is reported as soon as this node takes part.
    */
   #isSuspendPending: boolean;
+  /** The suspend has not decided yet whether the legs need a flush. */
+  #isLastFlushDue = false;
   #suspendUntilMs = -1;
   /** Number of the SUSPENDED on its way; 0: not sent; −1: applied. */
   #suspendNumber = 0;
@@ -193,12 +195,19 @@ export class MirrorLifecycle {
   }
 
   #beginSuspend(writesOneLeg: boolean, effects: ClusterEffects): void {
-    const { marks, kernelView } = this.#core;
     this.#isSuspendPending = false;
     this.#mirrorState = 'suspending';
-    kernelView.suspends(writesOneLeg);
+    this.#core.kernelView.suspends(writesOneLeg);
     this.#suspendUntilMs = -1;
     this.#suspendNumber = 0;
+    this.#beginLastFlush(effects);
+  }
+
+  /** Only the state shows what other nodes have written. The suspend waits for the group anyway. */
+  #beginLastFlush(effects: ClusterEffects): void {
+    const { marks, image, state } = this.#core;
+    this.#isLastFlushDue = image !== null && state === null;
+    if (this.#isLastFlushDue) return;
     if (marks.regions.count === 0 && !this.#mayOthersHaveWritten) this.#sendSuspended(true);
     else marks.beginLastFlush(effects);
   }
@@ -208,8 +217,8 @@ export class MirrorLifecycle {
    * suspended, the other nodes no longer ask this node for a check.
    */
   get #mayOthersHaveWritten(): boolean {
-    const { image, member, nodeId } = this.#core;
-    const nodes = [...(member?.state?.nodes.values() ?? [])];
+    const { image, state, nodeId } = this.#core;
+    const nodes = [...(state?.nodes.values() ?? [])];
     return (
       image !== null &&
       nodes.some((node) => node.nodeId !== nodeId && node.marks.count + node.leases.length > 0)
@@ -231,7 +240,7 @@ export class MirrorLifecycle {
     const { marks } = this.#core;
     if (this.#mirrorState === 'suspending') {
       // SUSPENDED may be on its way already, as the legs did not answer in time.
-      if (this.#suspendNumber !== 0) marks.discardFlush();
+      if (this.#suspendNumber !== 0 || this.#isLastFlushDue) marks.discardFlush();
       else if (marks.isLastFlush(effects)) this.#sendSuspended(flushed);
       return true;
     }
@@ -242,7 +251,7 @@ export class MirrorLifecycle {
 
   /** A tick while the mirror is being suspended. */
   tickSuspend(): void {
-    if (this.#suspendNumber !== 0) return;
+    if (this.#suspendNumber !== 0 || this.#isLastFlushDue) return;
     const { nowMs, lostWrites } = this.#core;
     if (this.#suspendUntilMs < 0) this.#suspendUntilMs = nowMs + SUSPEND_FLUSH_MS_MAX;
     if (nowMs < this.#suspendUntilMs) return;
@@ -267,6 +276,7 @@ export class MirrorLifecycle {
   settle(state: ReplicatedState, member: Member, effects: ClusterEffects): void {
     // It is not known any more which regions the kernel writes on one leg.
     if (this.#isSuspendPending && this.#mirrorState === 'live') this.#beginSuspend(true, effects);
+    if (this.#isLastFlushDue && this.#mirrorState === 'suspending') this.#beginLastFlush(effects);
     this.#announcePresence(state);
     this.#endResume(state, member, effects);
     this.#endSuspend(member, effects);

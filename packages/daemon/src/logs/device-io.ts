@@ -143,6 +143,11 @@ export class DeviceIo {
     return this.#init.interrupted ?? null;
   }
 
+  /** A failure may be lost that no other node knows of, and the legs are not compared in all its regions yet. */
+  get owesComparison(): boolean {
+    return this.#init.interrupted?.wasOwn === true && this.#init.table()?.legs?.open !== undefined;
+  }
+
   get isPaused(): boolean {
     return this.#due !== null;
   }

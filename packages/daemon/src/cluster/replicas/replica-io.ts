@@ -161,6 +161,9 @@ export class ReplicaIo {
     const end = (isFlushed: boolean, mayHaveLost = false): void =>
       io.whenServing(() => step((effects) => replica.legsFlushed(isFlushed, effects, mayHaveLost)));
     io.flushLegs((outcome) => {
+      // Other nodes do not wait for a suspended one, so it cannot finish its check later.
+      const isUnchecked = outcome === 'missed' || io.owesComparison;
+      if (replica.mirror === 'suspending' && isUnchecked) return end(false, true);
       const givesUpMarks = outcome === 'flushed' && replica.hasMarks && !replica.mayHaveLostWrites;
       if (givesUpMarks && this.#checks !== null) this.#checks.ask(end);
       else end(outcome === 'flushed', outcome === 'lost');
