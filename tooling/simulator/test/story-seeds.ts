@@ -709,4 +709,6 @@ export const STORY_SEEDS = [
   14_709_000_313,
   // A daemon dies in the last flush of a suspend, which fails. The next one gets POSTSUSPEND before it has a state.
   15_700_000_183,
+  // A cut-off node has an unwritten clear. The others write that region on one leg, and lose their states.
+  15_800_001_783,
 ];

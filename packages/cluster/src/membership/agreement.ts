@@ -7,7 +7,7 @@ import type { GroupMember } from '../group/contract.js';
 import type { Changes } from './changes.js';
 import { type Decision, enterRing, geometryProblem } from './decide.js';
 import type { MemberCore } from './member-core.js';
-import { decodeHello, encodeHello, type Hello, type Message, MessageKind } from './messages.js';
+import { decodeHello, encodeHello, type Hello, type Message, MessageKind, sameRing } from './messages.js';
 
 /**
  * Sends and receives hellos, and acts on the decision: a member founds the log, continues its state or
@@ -215,13 +215,22 @@ export class Agreement {
     core.listener.lost?.(lost, hasWriterStayed);
     if (doubtful) state.doubtAll(bitmapOf(untouched, state.regionCount));
     const resumed = core.previous.former !== null || doubtful;
+    const hasState = (nodeId: number): boolean => core.hellos.received.get(nodeId)?.hello.state != null;
+    const wasOnlyRestarted = sameRing(core.agreedRing, core.ring.id) && core.ring.nodes.every(hasState);
     if (overtaken) core.commitTracker.newHistory();
     core.agreedRing = core.ring.id;
     core.joiners.clear();
     core.hellos.gone.clear();
     core.become('active');
     this.#expect(chosen);
-    core.activated({ replaced: false, founded: false, resumed, overtaken, pendingClears: null });
+    core.activated({
+      replaced: false,
+      founded: false,
+      resumed,
+      overtaken,
+      wasOnlyRestarted,
+      pendingClears: null,
+    });
     this.#changes.applyEarly();
     core.offerSnapshots();
   }

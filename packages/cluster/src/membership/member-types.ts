@@ -97,6 +97,8 @@ export interface Activation {
    * and written the image.
    */
   readonly overtaken: boolean;
+  /** An `overtaken` state has been in no other ring, and each node of this one has come with its state. */
+  readonly wasOnlyRestarted?: boolean;
   /** Clears that the image may lack; they came with the snapshot. Null: none. */
   readonly pendingClears: RegionBitmap | null;
 }

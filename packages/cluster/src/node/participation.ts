@@ -382,10 +382,13 @@ export class Participation {
     this.#updateWritten(how);
     state.watcher = image ?? state.watcher;
     if (state.givenUp.count > 0) state.givenUpAt = state.position;
+    // A node that was presumed dead may have written regions that are dirty on the image and nowhere else. Neither an
+    // unwritten clear nor a transfer of the writer's role explains such a region.
+    const mayLackMarks = overtaken && !(resumed && how.wasOnlyRestarted === true);
+    if (mayLackMarks) state.wasWriterTransferred = false;
     if (replaced) image?.forget(founded, pendingClears);
+    else if (mayLackMarks) image?.forget();
     else if (resumed) image?.mistrust();
-    // A node that was presumed dead may have written regions that are dirty on the image and nowhere else.
-    else if (overtaken) image?.forget();
     if (!replaced && !resumed) return;
     if (resumed) {
       recovery.keepLeased(state, nodeId);
