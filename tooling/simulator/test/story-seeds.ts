@@ -711,4 +711,6 @@ export const STORY_SEEDS = [
   15_700_000_183,
   // A cut-off node has an unwritten clear. The others write that region on one leg, and lose their states.
   15_800_001_783,
+  // A new log's device fails each write of its record, until the only node's table is live.
+  15_804_000_373,
 ];

@@ -136,11 +136,13 @@ export class ReplicaIo {
   }
 
   readImage(): void {
-    const { replica, io, table, cannotRead } = this.#init;
+    const { replica, kept, io, table, cannotRead } = this.#init;
     const image = this.#image as Uint8Array;
-    // The founder has died before it recorded the legs, and this node has not begun.
+    // The founder could not record the legs. A log that was taken over from an older daemon stays as it is.
+    const hasBegunHere = (): boolean =>
+      replica.mirror === 'resuming' || (replica.mirror === 'live' && kept?.wasLive !== true);
     const isUnnamed = (): boolean =>
-      replica.image?.isFounding === false && replica.mirror === 'resuming' && readImageRecord(image) === null;
+      replica.image?.isFounding === false && hasBegunHere() && readImageRecord(image) === null;
     const read: ImageRead = {
       cannotRead,
       judge: this.#init.judge(image),
