@@ -180,7 +180,9 @@ describe('after a leg has refused a flush', () => {
     pass(5000);
     daemon.hears([2, 3]);
     pass(5000);
-    expect(standing(daemon.replica.state ?? state, 5)).toBe('marked');
+    expect(daemon.replica.mayHaveLostWrites).toBe(true);
+    // Nodes 2 and 3 may have had a log of their own meanwhile.
+    expect(standing(daemon.replica.state ?? state, 5)).toBe('stale');
     reload(daemon, table);
     expect(standing(daemon.replica.state ?? state, 5)).toBe('work');
   });

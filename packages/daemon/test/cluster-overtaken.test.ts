@@ -2,7 +2,7 @@ import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import { clusterOf } from './cluster-nodes.js';
-import { becomes, expectOk, KINDS, Machines, value, write } from './clustered-machines.js';
+import { becomes, expectAsBefore, expectOk, KINDS, Machines, value, write } from './clustered-machines.js';
 
 const [, OF, TEXT] = KINDS[1];
 const REGION = 5;
@@ -55,4 +55,39 @@ describe('a region that other nodes left dirty while this one was cut off stays 
     await machines.start(1);
     await expectDirty(machines);
   });
+
+  it.for(['runs', 'restarts'])(
+    'if it was marked here, and is cleared afterwards. The daemon %s',
+    async (how) => {
+      const machines = await lastOf([1, 2, 3]);
+      await write(machines.kernel(1), OF, REGION);
+      if (how === 'restarts') await machines.kernel(1).daemon.stop('death');
+      await overtake(machines);
+      if (how === 'restarts') await machines.start(1);
+      await expectOk(machines.kernel(1), OF, RequestType.FLUSH);
+      await expectOk(machines.kernel(1), OF, RequestType.CLEAR_REGION, REGION);
+      await becomes(async () => clusterOf(machines.kernel(1), OF).members[0]?.marks, 0);
+      await expectDirty(machines);
+    },
+  );
 });
+
+it.for(['restarts', 'keeps its quorum'])(
+  'the only node with the mirror doubts no mark if it %s',
+  async (how) => {
+    const machines = await lastOf([1, 2, 3]);
+    const { network } = machines.nodes;
+    await write(machines.kernel(1), OF, REGION);
+    if (how === 'restarts') {
+      await machines.kernel(1).daemon.stop('death');
+      await machines.start(1);
+    } else {
+      network.partition([[1, 2], [3]]);
+      network.run(10_000);
+      network.heal();
+      network.run(10_000);
+    }
+    await write(machines.kernel(1), OF, 9);
+    await expectAsBefore(machines.kernel(1), OF);
+  },
+);

@@ -7,6 +7,7 @@ import type { GroupMember } from '../group/contract.js';
 import type { Changes } from './changes.js';
 import { type Decision, enterRing, geometryProblem } from './decide.js';
 import type { MemberCore } from './member-core.js';
+import type { Activation } from './member-types.js';
 import { decodeHello, encodeHello, type Hello, type Message, MessageKind, sameRing } from './messages.js';
 
 /**
@@ -215,8 +216,7 @@ export class Agreement {
     core.listener.lost?.(lost, hasWriterStayed);
     if (doubtful) state.doubtAll(bitmapOf(untouched, state.regionCount));
     const resumed = core.previous.former !== null || doubtful;
-    const hasState = (nodeId: number): boolean => core.hellos.received.get(nodeId)?.hello.state != null;
-    const wasOnlyRestarted = sameRing(core.agreedRing, core.ring.id) && core.ring.nodes.every(hasState);
+    const absence = overtaken ? this.#judgeAbsence() : {};
     if (overtaken) core.commitTracker.newHistory();
     core.agreedRing = core.ring.id;
     core.joiners.clear();
@@ -228,11 +228,23 @@ export class Agreement {
       founded: false,
       resumed,
       overtaken,
-      wasOnlyRestarted,
+      ...absence,
       pendingClears: null,
     });
     this.#changes.applyEarly();
     core.offerSnapshots();
+  }
+
+  /** Only this member knows which rings it has seen, so this cannot change the decision. */
+  #judgeAbsence(): Pick<Activation, 'wasOnlyRestarted' | 'mayHaveBeenCutOff'> {
+    const { ring, agreedRing, hellos, previous } = this.#core;
+    const haveAllStates = ring.nodes.every((nodeId) => hellos.received.get(nodeId)?.hello.state != null);
+    const isSameRing = sameRing(agreedRing, ring.id);
+    const hasMissedRings = ring.hasLackedQuorum || (previous.former !== null && !isSameRing);
+    return {
+      wasOnlyRestarted: isSameRing && haveAllStates,
+      mayHaveBeenCutOff: hasMissedRings && !haveAllStates,
+    };
   }
 
   /**

@@ -99,6 +99,8 @@ export interface Activation {
   readonly overtaken: boolean;
   /** An `overtaken` state has been in no other ring, and each node of this one has come with its state. */
   readonly wasOnlyRestarted?: boolean;
+  /** Other nodes may have had quorum and a log without the node of an `overtaken` state, and none has come to tell. */
+  readonly mayHaveBeenCutOff?: boolean;
   /** Clears that the image may lack; they came with the snapshot. Null: none. */
   readonly pendingClears: RegionBitmap | null;
 }

@@ -18,6 +18,8 @@ export class RingView {
   sawBegin = false;
   /** The nodes of the ring that this one directly follows. Null: it had no quorum, or this member was not in it. */
   quorumBefore: readonly number[] | null = null;
+  /** A ring has ended without ever having quorum, since the members last agreed on a state. */
+  hasLackedQuorum = false;
   #hadQuorum = false;
   /**
    * Nodes of earlier rings with quorum that ended before this member had come to a decision there. Any of
@@ -48,6 +50,7 @@ export class RingView {
     if (this.#hadQuorum && !sameRing(this.id, agreed))
       for (const nodeId of before) this.#undecidedWith.add(nodeId);
     this.quorumBefore = this.#hadQuorum && id.seq === this.id.seq + RING_SEQ_STEP ? before : null;
+    this.hasLackedQuorum ||= this.exists && !this.#hadQuorum;
     this.#hadQuorum = isQuorate;
     this.sawBegin = this.exists;
     this.id = id;
@@ -61,6 +64,7 @@ export class RingView {
   /** The members have agreed on a state in this ring. */
   agreed(): void {
     this.#undecidedWith.clear();
+    this.hasLackedQuorum = false;
   }
 
   /**

@@ -1,7 +1,7 @@
 /** The entries that a node submits when the legs of a mirror change, or are found to differ. */
 
 import { RegionBitmap } from '@dmlog/bitmap';
-import { bootIdWords, EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
+import { bootIdWords, type Entry, EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ImageWriter } from '../image/image-writer.js';
 import type { Member } from '../membership/member.js';
@@ -91,4 +91,13 @@ export function doubtRegions(
   const last = regions.at(-1);
   if (last !== undefined) replica.member?.submit(regionEntries(EntryType.FAILED, regions));
   return () => last === undefined || !isTrusted(last);
+}
+
+/** The entries that make all marked regions suspect, and those that this node has `recovered`. */
+export function doubtMarked(state: ReplicatedState, recovered: Iterable<number>): Entry[] {
+  const regions = new Set(recovered);
+  for (const { marks } of state.nodes.values())
+    for (let r = marks.nextOne(0); r >= 0; r = marks.nextOne(r + 1))
+      if (state.inSync.get(r) && !state.suspect.get(r)) regions.add(r);
+  return regionEntries(EntryType.FAILED, [...regions]);
 }

@@ -9,6 +9,7 @@ import { Member } from '../membership/member.js';
 import type { Activation, MemberListener } from '../membership/member-types.js';
 import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
+import { doubtMarked } from './leg-changes.js';
 import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { ReplicaCore } from './replica-core.js';
 
@@ -389,6 +390,10 @@ export class Participation {
     if (replaced) image?.forget(founded, pendingClears);
     else if (mayLackMarks) image?.forget();
     else if (resumed) image?.mistrust();
+    // The image cannot show what those nodes did in a region that is marked here.
+    const doubts =
+      image !== null && how.mayHaveBeenCutOff === true ? doubtMarked(state, recovery.recovered) : [];
+    if (doubts.length > 0) this.#core.submit(doubts);
     if (!replaced && !resumed) return;
     if (resumed) {
       recovery.keepLeased(state, nodeId);
