@@ -86,10 +86,10 @@ export class ClearChecks {
     setImmediate(() => done(isSafe));
   }
 
-  /** Null: this node takes no part now. */
+  /** Null: this node takes no part now. Until the next ring a lost node has no note, and would pass for an older one. */
   get #peers(): CheckPeer[] | null {
-    const { state, member } = this.#init.replica;
-    if (state === null) return null;
+    const { state, member, operational } = this.#init.replica;
+    if (state === null || !operational) return null;
     return [...state.nodes.values()]
       .filter(({ nodeId, presence }) => nodeId !== member?.self.nodeId && presence !== Presence.SUSPENDED)
       .map(({ nodeId, presence }) => ({
