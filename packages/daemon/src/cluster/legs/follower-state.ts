@@ -64,6 +64,15 @@ export class FollowerState {
     return followed === WRONG || (key !== null && ![null, PADDED, key].includes(followed));
   }
 
+  /**
+   * The daemon knows no table of the log any more. One that an earlier daemon has loaded may still follow. A suspend
+   * that is under way then reaches that table, and has to be resumed.
+   */
+  discard(): void {
+    const { isSuspending } = this;
+    this.#file?.write(isSuspending ? { followed: null, isHalted: true, isSuspending } : null);
+  }
+
   save(changes: Partial<Omit<z.infer<typeof Kept>, 'isSuspending'>>): void {
     this.#kept = { ...this.#kept, ...changes, isSuspending: this.isSuspending };
     this.#file?.write(this.#kept);

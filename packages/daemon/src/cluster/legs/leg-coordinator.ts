@@ -381,7 +381,7 @@ export class LegCoordinator {
     this.#tasks.close();
     this.growth.close(isGone);
     // The replicas of a log share this record.
-    if (isGone && (!this.growth.isSuperseded || this.growth.length.isUnused)) this.#init.kept?.write(null);
+    if (isGone && (!this.growth.isSuperseded || this.growth.length.isUnused)) this.#follower.state.discard();
   }
 
   #wake(): void {
