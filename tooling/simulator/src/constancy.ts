@@ -1,6 +1,8 @@
 import type { Replica } from '@dmlog/cluster';
+import { Presence } from '@dmlog/cluster/internal';
 import type { DirtyLog } from '@dmlog/log';
 import type { Device } from './device.js';
+import { excuse } from './excuses.js';
 import { SimulationFailure } from './failure.js';
 
 /**
@@ -13,6 +15,8 @@ export class Constancy {
   readonly #replicasOf: (device: Device) => readonly Replica[];
   /** Once all of them were live at the same time, with everything in sync, and no reload due. */
   #isReached = false;
+  /** No daemon had a state at some moment, and not all have had one since. */
+  #wereAllAway = false;
 
   constructor(
     devices: readonly Device[],
@@ -33,10 +37,30 @@ export class Constancy {
       this.#isReached = this.#devices.every((device) => this.#isWhole(device));
       return;
     }
+    if (clustered) this.#countMembers();
     for (const device of this.#devices) {
+      if (!this.#isReached) return;
       const lost = clustered ? this.#lostByGroup(device) : this.#lostHere(device);
-      if (lost !== null) throw new SimulationFailure('I5', lost, { node: device.nodeId });
+      if (lost !== null && this.#goesOnAlone(device)) this.#isReached = false;
+      else if (lost !== null) throw new SimulationFailure('I5', lost, { node: device.nodeId });
     }
+  }
+
+  #countMembers(): void {
+    const isMember = (device: Device): boolean =>
+      this.#replicasOf(device).some(({ state }) => state !== null);
+    const { length } = this.#devices.filter(isMember);
+    this.#wereAllAway = length === 0 || (this.#wereAllAway && length < this.#devices.length);
+  }
+
+  /** An absent node may have continued while all others were away. So the clears that the image lacks come into doubt. */
+  #goesOnAlone(device: Device): boolean {
+    const nodes = this.#replicasOf(device).flatMap(({ state }) => [...(state?.nodes.values() ?? [])]);
+    return (
+      this.#wereAllAway &&
+      nodes.some(({ presence }) => presence === Presence.ABSENT) &&
+      excuse('unwritten-clear')
+    );
   }
 
   #isWhole(device: Device): boolean {

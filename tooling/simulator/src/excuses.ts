@@ -27,6 +27,8 @@ const FORCED = {
     'Older tables lack `integrated_flush`, so a FLUSH does not repeat its marks. After a lost state all regions count as written.',
   'no-dm-delay':
     "A kernel that lacks this required module has no direct reads. It reads a region under a write without asking, also from a rebuild's failed target. Only the first series has such kernels.",
+  'unwritten-clear':
+    'The image cannot tell an unwritten clear from the mark of an absent node. After all daemons were down, such a region is resynced.',
   'default-leg-read':
     'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
 } as const;

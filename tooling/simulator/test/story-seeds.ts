@@ -713,4 +713,10 @@ export const STORY_SEEDS = [
   15_800_001_783,
   // A new log's device fails each write of its record, until the only node's table is live.
   15_804_000_373,
+  // A clear waits for the check of a node whose fsync has failed. That node's note goes before the ring changes.
+  15_900_000_546,
+  // Both daemons die with unwritten clears, and one continues alone.
+  15_900_000_787,
+  // The state is lost during a reload. A halt's suspend waits behind it, and the old table goes before the new is known.
+  15_910_000_056,
 ];
