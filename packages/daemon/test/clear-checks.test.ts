@@ -4,14 +4,15 @@ import { expect, it, vi } from 'vitest';
 import { ClearChecks } from '../src/cluster/replicas/clear-checks.js';
 
 /** Node 1 has asked node 2, which has a note and has not confirmed. */
-function asking() {
+function asking(formerRing?: number) {
   const nodes = new Map([1, 2].map((nodeId) => [nodeId, { nodeId, bootId: 'b', presence: Presence.LIVE }]));
   const texts = new Map([[2, JSON.stringify({ asks: null, confirms: [] })]]);
   const notes = { revision: 0, publish: () => {}, received: () => texts };
-  const member = { self: { nodeId: 1 } };
+  const member = { self: { nodeId: 1 }, ring: { seq: 8 } };
   const replica = { member, mirror: 'live', operational: true, state: { nodes }, controls: { notes } };
   const check = vi.fn<(done: (isChecked: boolean) => void) => void>();
-  const init = { replica, former: null, onNodeLost: () => {}, check, wake: () => {} };
+  const onNodeLost = vi.fn();
+  const init = { replica, former: null, formerRing, onNodeLost, check, wake: () => {} };
   const checks = new ClearChecks(init as unknown as ConstructorParameters<typeof ClearChecks>[0]);
   const done = vi.fn();
   checks.afterStep();
@@ -21,7 +22,7 @@ function asking() {
     checks.afterStep();
     await nextTurn();
   };
-  return { replica, nodes, texts, check, done, step };
+  return { replica, nodes, texts, check, done, step, onNodeLost };
 }
 
 it('does not wait for an older daemon, which has no note', async () => {
@@ -45,4 +46,13 @@ it('waits for the check after the loss of a node, whose note goes before the nex
   check.mock.calls[0]?.[0](true);
   await step();
   expect(done).toHaveBeenCalledExactlyOnceWith(true);
+});
+
+it.each([
+  [8, 0],
+  [4, 1],
+])('a daemon that was last in ring %i and returns to ring 8 suspects %i lost nodes', async (ring, count) => {
+  const { step, onNodeLost } = asking(ring);
+  await step();
+  expect(onNodeLost).toHaveBeenCalledTimes(count);
 });

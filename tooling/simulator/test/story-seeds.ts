@@ -719,4 +719,10 @@ export const STORY_SEEDS = [
   15_900_000_787,
   // The state is lost during a reload. A halt's suspend waits behind it, and the old table goes before the new is known.
   15_910_000_056,
+  // A daemon dies in a failing flush. The next one gets the clear of a copied region before it has announced the copy.
+  16_000_001_280,
+  // While a copying node's daemon is down, another node joins, fails an fsync and crashes.
+  16_000_039_197,
+  // The only node freezes with a mark. Others begin the log, lose a cache, and leave no state.
+  16_000_044_883,
 ];

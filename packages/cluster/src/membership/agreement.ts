@@ -240,7 +240,7 @@ export class Agreement {
     const { ring, agreedRing, hellos, previous } = this.#core;
     const haveAllStates = ring.nodes.every((nodeId) => hellos.received.get(nodeId)?.hello.state != null);
     const isSameRing = sameRing(agreedRing, ring.id);
-    const hasMissedRings = ring.hasLackedQuorum || (previous.former !== null && !isSameRing);
+    const hasMissedRings = ring.mayHaveMissedRing || (previous.former !== null && !isSameRing);
     return {
       wasOnlyRestarted: isSameRing && haveAllStates,
       mayHaveBeenCutOff: hasMissedRings && !haveAllStates,

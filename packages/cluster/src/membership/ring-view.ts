@@ -18,8 +18,11 @@ export class RingView {
   sawBegin = false;
   /** The nodes of the ring that this one directly follows. Null: it had no quorum, or this member was not in it. */
   quorumBefore: readonly number[] | null = null;
-  /** A ring has ended without ever having quorum, since the members last agreed on a state. */
-  hasLackedQuorum = false;
+  /**
+   * Other nodes may have had quorum without this one, since the members last agreed on a state. Either a ring here had
+   * none, or the ring numbers leave room for one more, as after a freeze.
+   */
+  mayHaveMissedRing = false;
   #hadQuorum = false;
   /**
    * Nodes of earlier rings with quorum that ended before this member had come to a decision there. Any of
@@ -50,7 +53,7 @@ export class RingView {
     if (this.#hadQuorum && !sameRing(this.id, agreed))
       for (const nodeId of before) this.#undecidedWith.add(nodeId);
     this.quorumBefore = this.#hadQuorum && id.seq === this.id.seq + RING_SEQ_STEP ? before : null;
-    this.hasLackedQuorum ||= this.exists && !this.#hadQuorum;
+    this.mayHaveMissedRing ||= this.exists && (!this.#hadQuorum || id.seq >= this.id.seq + 2 * RING_SEQ_STEP);
     this.#hadQuorum = isQuorate;
     this.sawBegin = this.exists;
     this.id = id;
@@ -64,7 +67,7 @@ export class RingView {
   /** The members have agreed on a state in this ring. */
   agreed(): void {
     this.#undecidedWith.clear();
-    this.hasLackedQuorum = false;
+    this.mayHaveMissedRing = false;
   }
 
   /**

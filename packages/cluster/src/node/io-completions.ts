@@ -89,7 +89,7 @@ export class IoCompletions {
       if (regions.length > 0) core.unmark(regions, []);
       if (!flushed) return;
       lostWrites.flushed();
-      marks.releaseIfUrgent(nowMs, effects);
+      core.releaseIfUrgent(effects);
     });
   }
 

@@ -41,10 +41,10 @@ export class KernelRequests {
 
   clear(regions: readonly number[], effects: ClusterEffects): void {
     if (this.#lifecycle.flushFailed) return;
-    const { marks, state, nowMs } = this.#core;
+    const { marks, state } = this.#core;
     // This includes regions that are not in sync now: they may have been when the kernel asked.
     for (const region of regions) marks.clear(region);
-    if (state !== null) marks.releaseIfUrgent(nowMs, effects);
+    if (state !== null) this.#core.releaseIfUrgent(effects);
   }
 
   flush(seq: number, port: number, effects: ClusterEffects): void {

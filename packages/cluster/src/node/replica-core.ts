@@ -2,6 +2,7 @@ import type { LazyClearOptions, LogParameters } from '@dmlog/log';
 import { type Entry, EntryType, regionEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import { checkState } from '../agreed/state-invariants.js';
+import type { ClusterEffects } from '../cluster-effects.js';
 import { ImageWriter } from '../image/image-writer.js';
 import type { KeptReplica } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
@@ -129,6 +130,12 @@ export class ReplicaCore {
     if (!lostWrites.hasRegionsToMark || state === null) return;
     const regions = lostWrites.takeRegionsToMark(state, this.nodeId).filter((region) => marks.add(region));
     if (regions.length > 0) this.commits.add(this.submit(regionEntries(EntryType.MARK, regions)), []);
+  }
+
+  /** See `HeldMarks`. Other nodes check the legs after that flush, and compare only what they know to be in sync. */
+  releaseIfUrgent(effects: ClusterEffects): void {
+    this.marks.releaseIfUrgent(this.nowMs, effects);
+    if (effects.flushLegs) this.announce(true);
   }
 
   /** Announces recovered regions, if there are enough for a message, or `now`. */

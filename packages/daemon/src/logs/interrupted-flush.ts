@@ -15,6 +15,8 @@ export interface LogRegions {
   readonly marks?: RegionBitmap | undefined;
   /** The regions that a kernel is copying. */
   readonly leased: readonly number[];
+  /** Those whose copy has ended, and that {@link inSync} does not show yet. They may be cleared already. */
+  readonly copied?: Iterable<number>;
 }
 
 export interface InterruptedFlushInit {
@@ -126,6 +128,7 @@ export class InterruptedFlush {
     if (regions.suspect !== undefined) suspects.andNot(regions.suspect);
     const due = copyOf(suspects);
     due.and(regions.inSync);
+    for (const region of regions.copied ?? []) if (suspects.get(region)) due.set(region);
     const byte = due.count === 0 ? null : await findDifference(legs, this.#rangesOf(due));
     if (byte !== null) return lost(`differ in sector ${byte / SECTOR_BYTES}`);
     // Another node was lost meanwhile.

@@ -13,8 +13,9 @@ type Purpose = 'requests' | 'losses';
 
 interface ClearChecksInit {
   readonly replica: Replica;
-  /** The shared state as an earlier process left it. */
+  /** The shared state as an earlier process left it, and the number of its ring. */
   readonly former: Replica['state'];
+  readonly formerRing?: number | undefined;
   /** A node with a live table has left the state, and will confirm nothing. A check follows. */
   readonly onNodeLost: () => void;
   /** Checks this node's legs, and gives a failure to the replica. `done` gets whether that was possible. */
@@ -36,6 +37,9 @@ export class ClearChecks {
   readonly #checking = new Set<Purpose>();
   /** As of the last step. A node that leaves the state keeps its last presence. */
   #nodes: readonly NodeState[];
+  /** The number of the ring as of the last step with a state. */
+  #ring: number | undefined;
+  #wasOut = true;
   /** Losses of nodes that no check has covered yet. */
   #losses = 0;
   #waiting: { readonly request: number; readonly done: (isConfirmed: boolean) => void } | null = null;
@@ -43,6 +47,7 @@ export class ClearChecks {
   constructor(init: ClearChecksInit) {
     this.#init = init;
     this.#nodes = [...(init.former?.nodes.values() ?? [])];
+    this.#ring = init.formerRing;
     this.#announce({});
   }
 
@@ -66,9 +71,11 @@ export class ClearChecks {
   /** Call it after each step of the replica. */
   afterStep(): void {
     const { replica } = this.#init;
-    const { state } = replica;
+    const { state, member } = replica;
+    this.#wasOut ||= member === null;
     // A failure can be marked only while the replica has a state.
-    if (state !== null) {
+    if (state !== null && member !== null) {
+      this.#findMissedRing(member.ring.seq);
       const hasNewNotes = replica.controls.notes.revision !== this.#revision;
       if (hasNewNotes) this.#receiveNotes();
       if (hasNewNotes || this.#waiting !== null || state.nodes.size !== this.#nodes.length)
@@ -114,7 +121,18 @@ export class ClearChecks {
       presence !== Presence.SUSPENDED && nodes.get(nodeId)?.bootId !== bootId;
     const hasLost = this.#nodes.some(isLost);
     this.#nodes = [...nodes.values()];
-    if (!hasLost) return;
+    if (hasLost) this.#recordLoss();
+  }
+
+  /** A node may have joined and died while this one was out of the group. No state shows that. */
+  #findMissedRing(ring: number): void {
+    const hasMissed = this.#wasOut && this.#ring !== undefined && this.#ring !== ring;
+    this.#wasOut = false;
+    this.#ring = ring;
+    if (hasMissed) this.#recordLoss();
+  }
+
+  #recordLoss(): void {
     this.#losses++;
     this.#init.onNodeLost();
   }

@@ -50,6 +50,7 @@ export class ReplicaIo {
       new ClearChecks({
         replica,
         former: init.kept?.history?.state ?? null,
+        formerRing: init.kept?.history?.agreedRing.seq,
         onNodeLost: () => io.whenServing(() => io.interrupted?.suspect()),
         check: (done, isForOthers) => this.#check(done, isForOthers),
         wake: () => io.whenServing(wake),
@@ -210,7 +211,8 @@ export function interruptedFlushOf(
 ): InterruptedFlush {
   const regions = (ofAllNodes: boolean) => {
     const { state, member } = replica;
-    return state && regionsOf(state, ofAllNodes ? undefined : state.nodes.get(member?.self.nodeId ?? 0));
+    const own = ofAllNodes ? undefined : state?.nodes.get(member?.self.nodeId ?? 0);
+    return state && { ...regionsOf(state, own), copied: replica.recovery.recovered };
   };
   const { parameters } = replica;
   return new InterruptedFlush({ uuid, parameters, kept: kept ?? { isFlushUnconfirmed: false }, regions });
