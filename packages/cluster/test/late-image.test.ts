@@ -158,6 +158,18 @@ it('… also when the region was marked in the very message with which it was gi
   expect([daemon.isInSync(log, 5), isCleanIn(image, 5)]).toEqual([0, false]);
 });
 
+it('… also when it became work before it was given up, while the log device failed', () => {
+  const { daemon, image, log } = begunClean();
+  daemon.failsWrites = true;
+  daemon.submit([entry(EntryType.FAILED, [5]), entry(EntryType.RESUMED)]);
+  expect(daemon.replica.state?.work.get(5)).toBe(true);
+  daemon.submit([entry(EntryType.FAILED, [5])]);
+  expect([daemon.isInSync(log, 5), isCleanIn(image, 5)]).toEqual([null, true]);
+  daemon.failsWrites = false;
+  daemon.tick(log, 60_000);
+  expect([daemon.isInSync(log, 5), isCleanIn(image, 5)]).toEqual([0, false]);
+});
+
 it('a FLUSH of a region that is marked without a MARK, by a failed write to a leg, waits for the image as well', () => {
   const { daemon, image, log } = begunClean();
   daemon.failsWrites = true;

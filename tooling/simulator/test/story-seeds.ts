@@ -725,4 +725,6 @@ export const STORY_SEEDS = [
   16_000_039_197,
   // The only node freezes with a mark. Others begin the log, lose a cache, and leave no state.
   16_000_044_883,
+  // Without failover the log device fails a mark. The region becomes work, and a suspend gives it up for a write.
+  16_100_036_864,
 ];

@@ -69,6 +69,8 @@ export abstract class RegionState {
    * without a FLUSH. Not part of a snapshot: only members that were there know it.
    */
   givenUpAt = 0;
+  /** The position at which a suspect region became work last. The image may still call it clean. Not in a snapshot either. */
+  demotedAt = 0;
   watcher: StateWatcher = NO_WATCHER;
 
   /** A state in which nothing is in sync. */
@@ -300,6 +302,7 @@ export abstract class RegionState {
       if (this.clean.clear(region)) this.watcher.dirtied(region);
     } else if (this.work.clear(region)) {
       this.#dropDeadLease(region);
+      this.givenUpAt = Math.max(this.givenUpAt, this.demotedAt);
       this.givenUp.set(region);
     }
   }
@@ -350,6 +353,7 @@ export abstract class RegionState {
 
   /** A suspect region becomes work: no kernel assumes any more that it is in sync, and none writes it. */
   #demote(region: number): void {
+    this.demotedAt = this.position;
     this.suspect.clear(region);
     this.inSync.clear(region);
     this.work.set(region);

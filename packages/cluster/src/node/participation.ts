@@ -383,6 +383,7 @@ export class Participation {
     this.#updateWritten(how);
     state.watcher = image ?? state.watcher;
     if (state.givenUp.count > 0) state.givenUpAt = state.position;
+    if (!founded && state.work.count > 0) state.demotedAt = state.position;
     // A node that was presumed dead may have written regions that are dirty on the image and nowhere else. Neither an
     // unwritten clear nor a transfer of the writer's role explains such a region.
     const mayLackMarks = overtaken && !(resumed && how.wasOnlyRestarted === true);
