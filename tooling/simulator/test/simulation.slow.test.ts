@@ -11,7 +11,7 @@ const SEEDS = Number(process.env['DMLOG_SIMULATOR_SEEDS'] ?? SEEDS_DEFAULT);
 /** Beside the scenarios a round takes seconds, and all of them minutes. */
 const TIMEOUT_MS = 900_000 + SEEDS * 5000;
 /** Mirrors whose legs fail flushes of the kernel's, and are exchanged. */
-const DISK_SEEDS = [112, 145, 161, 166, 175, 187, 9892, 900_484];
+const DISK_SEEDS = [112, 145, 161, 166, 175, 187, 1066, 2557, 9892, 900_484];
 /** The other families. A longer run has its share of each. */
 const FAMILY_SEEDS = [
   1_000_001, 1_000_002, 1_000_020, 1_000_084, 1_000_264, 1_003_605, 1_004_640, 1_011_721, 2_000_004,
