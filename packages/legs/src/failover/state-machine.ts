@@ -145,7 +145,7 @@ export function directiveOf(
   now: Situation,
 ): Pick<Directive, 'legs' | 'isTentative' | 'isUnread' | 'off' | 'halt' | 'obstacle'> | null {
   if (legs === undefined) return null;
-  // Only a starting writer records the legs of a new log. So a starting node waits until this writer has left.
+  // A leaving writer cannot record the legs of a new log. So a starting node waits until it has left.
   if (legs === null && now.isLeaving === true && !now.record.hasFailed) return null;
   const { nodes = [], growth } = change?.phase === 'halting' ? change : {};
   const halt = change && { id: change.id, nodes, growth };
