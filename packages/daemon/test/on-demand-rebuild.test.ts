@@ -64,9 +64,12 @@ it.each([
   ['AAA', 'in sync'],
   ['RAA', 'not in sync'],
   ['RAD', 'in sync'],
-])('keeps both sources before a last target while no read meets a write. Letters %s: %s', async (letters, outcome) => {
-  expect(await outcomeOf('ssf', letters, true, { isGated: () => true })).toBe(outcome);
-});
+])(
+  'keeps both sources before a last target while no read meets a write. Letters %s: %s',
+  async (letters, outcome) => {
+    expect(await outcomeOf('ssf', letters, true, { isGated: () => true })).toBe(outcome);
+  },
+);
 
 it('gives no answer while earlier I/O could still fail the last source', async () => {
   expect(await outcomeOf('sfs', 'RAA', true, { endsEarlierIo: async () => false })).toBe('another copy');
