@@ -14,7 +14,7 @@ it('reports legs that differ after the loss of a node, though the table was relo
   const io = new ReplicaIo({
     replica: {
       image: { imageBytes: 0 },
-      member: null,
+      member: { self: { nodeId: 1 }, ring: { seq: 4 } },
       mirror: 'live',
       state: { nodes },
       controls: { notes },
