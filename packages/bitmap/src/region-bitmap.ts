@@ -290,6 +290,13 @@ export class RegionBitmap {
     for (let w = 0; w <= this.last; w++) this.replace(w, this.words[w] as number, theirs[w] as number);
   }
 
+  /** A new bitmap with the same bits. */
+  clone(options: Omit<RegionBitmapOptions, 'memory'> = {}): RegionBitmap {
+    const copy = new RegionBitmap(this.regionCount, options);
+    copy.copyFrom(this);
+    return copy;
+  }
+
   /** Same region count and same bits? False, not an error, for another region count. */
   equals(other: RegionBitmap): boolean {
     if (other.regionCount !== this.regionCount || other.setBits !== this.setBits) return false;

@@ -93,6 +93,17 @@ describe('RegionBitmap against the model', () => {
     );
   });
 
+  it('has a clone that keeps its bits when the original changes', () => {
+    fc.assert(
+      fc.property(patternPairs, ([bits]) => {
+        const bitmap = bitmapOf(modelOf(bits));
+        const clone = bitmap.clone();
+        bitmap.fill(false);
+        expectSame(clone, modelOf(bits));
+      }),
+    );
+  });
+
   it('equals a bitmap of the same bits only', () => {
     fc.assert(
       fc.property(patternPairs, ([a, b]) => {

@@ -515,8 +515,7 @@ export class ImageWriter {
   #unknownDirty(image: Uint8Array, clean: RegionBitmap): RegionBitmap | null {
     const onImage = new RegionBitmap(this.#init.parameters.regionCount);
     onImage.load(image.subarray(BITMAP_OFFSET));
-    const found = new RegionBitmap(this.#init.parameters.regionCount);
-    found.copyFrom(clean);
+    const found = clean.clone();
     if (!this.outage.isOutdated) {
       found.andNot(onImage);
       this.#clears.takeFrom(found);

@@ -13,7 +13,6 @@ export interface KeptClears {
  * There are two generations, so that the positions that the writer reports need not be kept for each region.
  */
 export class UnwrittenClears {
-  readonly #regionCount: number;
   #younger: RegionBitmap;
   #older: RegionBitmap;
   /** All of `#older` was cleared up to this position. */
@@ -22,7 +21,6 @@ export class UnwrittenClears {
   readonly #dirtied = new Set<number>();
 
   constructor(regionCount: number, kept: KeptClears | null = null) {
-    this.#regionCount = regionCount;
     const bitmap = () => new RegionBitmap(regionCount, { searchZeros: false });
     this.#younger = kept?.clearsYoung ?? bitmap();
     this.#older = kept?.clearsOld ?? bitmap();
@@ -54,8 +52,7 @@ export class UnwrittenClears {
   /** The clears of both generations; null: none. */
   all(): RegionBitmap | null {
     if (this.#younger.count + this.#older.count === 0) return null;
-    const regions = new RegionBitmap(this.#regionCount, { searchZeros: false });
-    regions.copyFrom(this.#younger);
+    const regions = this.#younger.clone({ searchZeros: false });
     regions.or(this.#older);
     return regions;
   }

@@ -21,16 +21,14 @@ export function mergeHistories(
   oneLeg: ReadonlySet<number> | null,
   hint: number,
 ): Entry[] {
-  const marks = new RegionBitmap(state.regionCount);
-  marks.copyFrom(held);
+  const marks = held.clone();
   const mine = state.nodes.get(self.nodeId);
   if (mine !== undefined) marks.or(mine.marks);
   const doubts = new RegionBitmap(state.regionCount);
   doubts.fill(true);
   doubts.andNot(state.inSync);
   doubts.or(state.suspect);
-  const inSync = new RegionBitmap(state.regionCount);
-  inSync.copyFrom(state.inSync);
+  const inSync = state.inSync.clone();
   const givenUp = new RegionBitmap(state.regionCount);
   if (oneLeg === null) givenUp.copyFrom(state.givenUp);
   else for (const region of oneLeg) if (state.givenUp.get(region)) givenUp.set(region);
@@ -45,8 +43,7 @@ export function mergeHistories(
   ];
   for (const node of state.nodes.values()) {
     if (node.nodeId === self.nodeId) continue;
-    const others = new RegionBitmap(state.regionCount);
-    others.copyFrom(node.marks);
+    const others = node.marks.clone();
     entries.push(...runEntries(EntryType.BROUGHT_OTHERS, others, [node.nodeId, ...bootIdWords(node.bootId)]));
   }
   return entries;

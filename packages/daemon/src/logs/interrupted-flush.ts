@@ -126,7 +126,7 @@ export class InterruptedFlush {
     const suspects = this.#suspects === 'unlisted' ? unflushedOf(regions) : this.#suspects;
     this.#suspects = suspects;
     if (regions.suspect !== undefined) suspects.andNot(regions.suspect);
-    const due = copyOf(suspects);
+    const due = suspects.clone({ searchZeros: false });
     due.and(regions.inSync);
     for (const region of regions.copied ?? []) if (suspects.get(region)) due.set(region);
     const byte = due.count === 0 ? null : await findDifference(legs, this.#rangesOf(due));
@@ -159,15 +159,9 @@ function lost(what: string): Error {
 
 /** The regions of which a leg may have data in its cache only, and that no later copy would overwrite. */
 function unflushedOf({ inSync, clean, marks, leased }: LogRegions): RegionBitmap {
-  const regions = copyOf(inSync);
+  const regions = inSync.clone({ searchZeros: false });
   regions.andNot(clean);
   if (marks !== undefined) regions.and(marks);
   for (const region of leased) regions.set(region);
   return regions;
-}
-
-function copyOf(regions: RegionBitmap): RegionBitmap {
-  const copy = new RegionBitmap(regions.regionCount, { searchZeros: false });
-  copy.copyFrom(regions);
-  return copy;
 }

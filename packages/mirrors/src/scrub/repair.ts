@@ -1,5 +1,5 @@
 import { errorText, POLL_MS, pollFor } from '@dmlog/base';
-import { RegionBitmap } from '@dmlog/bitmap';
+import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import type { MirrorLine } from '@dmlog/device-mapper';
@@ -138,8 +138,7 @@ export async function reportRewritten(
 
 /** Those of the compared `regions` that the report shows as equal. */
 function equalAmong(regions: RegionBitmap, { different, undecided, outOfSync }: ScrubReport): RegionBitmap {
-  const equal = new RegionBitmap(regions.regionCount);
-  equal.copyFrom(regions);
+  const equal = regions.clone();
   for (const open of [different, undecided, outOfSync]) equal.andNot(open);
   return equal;
 }
