@@ -2,14 +2,14 @@ import type { DiskLog, RecordedLegs } from '@dmlog/log';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { STATUS_MS_MAX } from '../src/leg-health/end-check.js';
 import { SurvivorCheck } from '../src/local-failover/survivor-check.js';
-import { leg, lostWrites } from './helpers/mirror-machine.js';
+import { leg, lostWrites, Machine } from './helpers/mirror-machine.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 interface Ending {
   /** Default: the device is being removed, and shows no table. */
-  readonly ask?: () => Promise<string>;
+  readonly ask?: Machine['run'];
   readonly before?: 'giveUp' | 'loseHotLetters';
   /** The place of the leg that fails its flush. Default: 0. */
   readonly failing?: number;
@@ -21,7 +21,7 @@ async function endTable({ ask = async () => '', before, failing = 0, disk }: End
   let legs: RecordedLegs = { devices: [leg(0), leg(1)], inTable: 2, boot: null };
   const failed: string[] = [];
   const check = new SurvivorCheck({
-    uuid: 'm',
+    uuid: 'LVM-m',
     disk: disk ?? null,
     legs: () => legs,
     probe: {
@@ -65,4 +65,13 @@ it('that leg stays the source if the kernel may have written it alone', async ()
 it('a second leg that fails the flush of a removal becomes stale, although the letters of hot writes are gone', async () => {
   const disk = { parameters: {}, distrust: () => {}, withdrawSurvivors: () => {} } as unknown as DiskLog;
   expect(await endTable({ before: 'loseHotLetters', failing: 1, disk })).toEqual([true, false]);
+});
+
+it.each([
+  ['a leg that works again replaces a first leg that still fails', 0, [false, true]],
+  ['a first leg that works again stays the source', 1, [true, true]],
+])('after all legs have failed, %s', async (_, failing, complete) => {
+  const machine = new Machine();
+  machine.letters = 'DD';
+  expect(await endTable({ ask: machine.run, failing })).toEqual(complete);
 });

@@ -161,7 +161,7 @@ export class SurvivorCheck {
     // Without a finding the next table copies from the first leg. That is no safe choice if it has failed.
     const hasFirstFailed = failed.includes(legs.devices[0]?.deviceNumber ?? '');
     const found: Finding = result.found ?? { alive: hasFirstFailed ? this.#flushed : [], hasLetters: false };
-    const alive = found.alive.filter((number) => !failed.includes(number));
+    const alive = this.#aliveOf(found, legs.devices[0]);
     const table = legs.devices.slice(0, legs.inTable);
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
     const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
@@ -195,6 +195,18 @@ export class SurvivorCheck {
           this.#saving = isSaved ? null : 'failed';
         });
     }
+  }
+
+  /**
+   * If each complete leg has failed, no letter shows which has kept the most. The next table would copy from the
+   * first. So if that leg still fails, those that work again take its place. Labels name the last leg themselves.
+   */
+  #aliveOf(found: Finding, first: RecordedLeg | undefined): readonly string[] {
+    const { failedLegs, isLabelled } = this.#init;
+    const alive = found.alive.filter((number) => !failedLegs().includes(number));
+    const hasSurvivor = this.#complete.some(({ deviceNumber }) => alive.includes(deviceNumber ?? ''));
+    const keepsFirst = isLabelled || !found.hasLetters || this.#flushed.includes(first?.deviceNumber ?? '');
+    return hasSurvivor || keepsFirst ? alive : this.#flushed;
   }
 
   /** Flushes the legs, and finds the mirror's device. */
