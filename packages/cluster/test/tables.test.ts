@@ -135,11 +135,20 @@ it('what is given up while its node joins the group again stays marked if it is 
   expect([answers.length, daemon.ask(log, 'FLUSH'), isClean(3)]).toEqual([2, 0, false]);
 });
 
-/** The next daemon: region 3 was marked, and the flush of the legs for POSTSUSPEND had not ended. */
+/** Region 3 is marked, and the flush of the legs for POSTSUSPEND does not end. */
+function beginSuspend(daemon: LoneDaemon, log: ClusteredLog): void {
+  expect(daemon.ask(log, 'MARK_REGION', 3)).toBe(0);
+  daemon.holdsFlushes = true;
+  expect(daemon.send(log, 'POSTSUSPEND')()).toBeUndefined();
+}
+
 function diedSuspending(before: LoneDaemon, old: ClusteredLog, memory: ReturnType<typeof freshMemory>) {
-  expect(before.ask(old, 'MARK_REGION', 3)).toBe(0);
-  before.holdsFlushes = true;
-  expect(before.send(old, 'POSTSUSPEND')()).toBeUndefined();
+  beginSuspend(before, old);
+  return restarted(before, memory);
+}
+
+/** The next daemon, with a table that got its POSTSUSPEND. */
+function restarted(before: LoneDaemon, memory: ReturnType<typeof freshMemory>) {
   const daemon = new LoneDaemon('disk', {
     before,
     kept: KeptReplica.found(memory, REGIONS) as KeptReplica,
@@ -157,7 +166,29 @@ it('a daemon that died in the middle of a suspend goes on with that, and leaves 
   expect([daemon.replica.mirror, daemon.replica.state?.clean.get(3)]).toEqual(['suspended', true]);
 });
 
-it('… and where the table is resumed meanwhile, what it marks from then on is marked', () => {
+it('… also if the next daemon dies before it has joined the group', () => {
+  const memory = freshMemory();
+  const { daemon: first, log: old } = inUse({ kept: KeptReplica.fresh(memory, REGIONS) });
+  const { daemon: second, log: found } = diedSuspending(first, old, memory);
+  second.holdsJoins = true;
+  second.tick(found, 1);
+  const { daemon, log } = restarted(second, memory);
+  for (let ms = 1; ms < 5000; ms += 500) daemon.tick(log, ms);
+  expect(daemon.replica.mirror).toBe('suspended');
+});
+
+it('a CLEAR that follows POSTSUSPEND counts if the daemon dies, and the same table is resumed', () => {
+  const memory = freshMemory();
+  const { daemon: before, log: old } = inUse({ kept: KeptReplica.fresh(memory, REGIONS) });
+  beginSuspend(before, old);
+  expect(before.ask(old, 'CLEAR_REGION', 3)).toBe(0);
+  const { daemon, log } = restarted(before, memory);
+  expect(daemon.ask(log, 'RESUME')).toBe(0);
+  for (let ms = 1; ms < 5000; ms += 500) daemon.tick(log, ms);
+  expect([daemon.replica.mirror, daemon.replica.state?.clean.get(3)]).toEqual(['live', true]);
+});
+
+it('a table that is resumed while the next daemon ends its suspend has its new marks counted', () => {
   const memory = freshMemory();
   const { daemon: before, log: old } = inUse({ kept: KeptReplica.fresh(memory, REGIONS) });
   const { daemon, log } = diedSuspending(before, old, memory);
@@ -171,6 +202,11 @@ it('… and where the table is resumed meanwhile, what it marks from then on is 
   expect([answer === null, daemon.replica.mirror]).toEqual([false, 'live']);
   expect(daemon.ask(log, 'MARK_REGION', 3)).toBe(0);
   expect([daemon.ask(log, 'FLUSH'), daemon.replica.state?.clean.get(3)]).toEqual([0, false]);
+  daemon.flushes = 'refused by a leg';
+  expect(daemon.ask(log, 'CLEAR_REGION', 3)).toBe(0);
+  daemon.flushes = 'well';
+  for (let ms = 2; ms < 5000; ms += 500) daemon.tick(log, ms);
+  expect(daemon.replica.state?.clean.get(3), 'after a failed flush of the legs').toBe(false);
 });
 
 it('who takes the image over looks at it once more, as a write of the process before may get there late', () => {

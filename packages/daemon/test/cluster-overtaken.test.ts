@@ -1,8 +1,19 @@
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { clusterOf } from './cluster-nodes.js';
-import { becomes, expectAsBefore, expectOk, KINDS, Machines, value, write } from './clustered-machines.js';
+import { clusterOf, replyTo } from './cluster-nodes.js';
+import {
+  ask,
+  becomes,
+  expectAsBefore,
+  expectOk,
+  isLive,
+  KINDS,
+  Machines,
+  value,
+  write,
+} from './clustered-machines.js';
+import { values } from './kernel.js';
 
 const [, OF, TEXT] = KINDS[1];
 const REGION = 5;
@@ -91,3 +102,25 @@ it.for(['restarts', 'keeps its quorum'])(
     await expectAsBefore(machines.kernel(1), OF);
   },
 );
+
+it('a copy that the group has not heard of counts no more once an absent node may have continued', async () => {
+  const machines = new Machines([1, 2]);
+  for (const id of [1, 2]) {
+    const kernel = await machines.start(id);
+    await replyTo(kernel, kernel.send(OF, RequestType.CTR, new TextEncoder().encode(TEXT)));
+    await expectOk(kernel, OF, RequestType.RESUME);
+  }
+  await machines.kernel(2).daemon.stop('death');
+  await becomes(isLive(machines.kernel(1), OF, 1), true);
+  const nextWork = async () =>
+    values(await ask(machines.kernel(1), OF, RequestType.GET_RESYNC_WORK))[1] as number;
+  const copied = await nextWork();
+  await expectOk(machines.kernel(1), OF, RequestType.SET_REGION_SYNC, copied, 1);
+  const copying = await nextWork();
+  await machines.kernel(1).daemon.stop('death');
+  const kernel = await machines.start(1);
+  await becomes(isLive(kernel, OF, 1), true);
+  await expectOk(kernel, OF, RequestType.SET_REGION_SYNC, copying, 1);
+  for (const region of [copied, copying])
+    expect(await value(kernel, OF, RequestType.IN_SYNC, region)).toBe(0);
+});

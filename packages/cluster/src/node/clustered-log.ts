@@ -243,7 +243,8 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     const regions = this.#regions(view);
     if (regions === null) return effects.fail(Errno.EINVAL);
     effects.ack();
-    if (this.#table.state === 'live' && this.#owns) this.replica.clear(regions, effects);
+    // Also after POSTSUSPEND: if the daemon dies before that ends, the kernel may resume this table unseen.
+    if (this.#owns) this.replica.clear(regions, effects);
   }
 
   #flush(view: FrameView, port: number, effects: ClusterEffects): void {

@@ -30,8 +30,7 @@ export function doubtLacking(
   if (member === null || state === null) return () => false;
   unwritten?.and(state.clean);
   const kept = isNew ? unwritten : (image?.record.untouched ?? null);
-  const lacking = new RegionBitmap(state.regionCount);
-  lacking.copyFrom(state.clean);
+  const lacking = state.clean.clone();
   if (kept !== null) lacking.andNot(kept);
   member.submit([...runEntries(EntryType.FOUND_DIRTY, lacking), entry(EntryType.REQUEST_ACKS)]);
   let isOutOfSync: (() => boolean) | null = null;
@@ -51,13 +50,12 @@ export function doubtLacking(
  */
 function giveUpSuspect(
   member: NonNullable<ReplicaView['member']>,
-  { regionCount, stale: suspect, nodes }: NonNullable<ReplicaView['state']>,
+  { stale: suspect, nodes }: NonNullable<ReplicaView['state']>,
 ): () => boolean {
   if (suspect.count === 0) return () => true;
   const self = nodes.get(member.self.nodeId);
   if (self === undefined) return () => false;
-  const regions = new RegionBitmap(regionCount);
-  regions.copyFrom(suspect);
+  const regions = suspect.clone();
   const givenUp = runEntries(EntryType.BROUGHT_GIVEN_UP, regions, bootIdWords(self.bootId));
   member.submit([...givenUp, entry(EntryType.REQUEST_ACKS)]);
   return () => {
@@ -93,11 +91,24 @@ export function doubtRegions(
   return () => last === undefined || !isTrusted(last);
 }
 
-/** The entries that make all marked regions suspect, and those that this node has `recovered`. */
-export function doubtMarked(state: ReplicatedState, recovered: Iterable<number>): Entry[] {
-  const regions = new Set(recovered);
-  for (const { marks } of state.nodes.values())
-    for (let r = marks.nextOne(0); r >= 0; r = marks.nextOne(r + 1))
-      if (state.inSync.get(r) && !state.suspect.get(r)) regions.add(r);
-  return regionEntries(EntryType.FAILED, [...regions]);
+/** The entries that make all marked regions suspect. */
+export function doubtMarked(state: ReplicatedState): Entry[] {
+  const regions = state.inSync.clone();
+  regions.andNot(state.clean);
+  regions.andNot(state.suspect);
+  const marked: number[] = [];
+  for (let r = regions.nextOne(0); r >= 0; r = regions.nextOne(r + 1)) marked.push(r);
+  return regionEntries(EntryType.FAILED, marked);
+}
+
+/** The entries that give these regions up. A live node keeps their leases until its copies have ended. */
+export function giveUp(
+  { regionCount }: ReplicatedState,
+  regions: readonly number[],
+  bootId: string,
+): Entry[] {
+  if (regions.length === 0) return [];
+  const bitmap = new RegionBitmap(regionCount);
+  for (const region of regions) bitmap.set(region);
+  return runEntries(EntryType.BROUGHT_GIVEN_UP, bitmap, bootIdWords(bootId));
 }

@@ -83,6 +83,11 @@ export class MirrorLifecycle {
     return this.#mirrorState;
   }
 
+  /** What the next process has to continue with. */
+  get keptState(): MirrorState {
+    return this.#isSuspendPending && this.#mirrorState === 'live' ? 'suspending' : this.#mirrorState;
+  }
+
   /** The table that has the mirror, or had it last, was in use while no daemon served it. */
   get hasReconnected(): boolean {
     return this.#reconnected;
@@ -139,6 +144,7 @@ export class MirrorLifecycle {
     }
     if (this.#owner === owner && this.#mirrorState === 'resuming') return false;
     this.#isSuspendPending = false;
+    if (this.#suspendNumber < 0) this.#suspendNumber = 0;
     // Another table has the mirror now: no write of the old one is under way, even if its POSTSUSPEND was
     // missed. But a table that reconnects may be the old one, if only its record was lost.
     if (this.#owner !== owner && !reconnected) {
@@ -269,7 +275,17 @@ export class MirrorLifecycle {
 
   /** This node's message `number` was applied; not 0. */
   applied(number: number): void {
-    if (number === this.#suspendNumber) this.#suspendNumber = -1;
+    if (number === this.#suspendNumber) this.#suspendNumber = this.#mirrorState === 'suspending' ? -1 : 0;
+  }
+
+  /** The messages of the previous member may never arrive. */
+  memberChanged(): void {
+    if (this.#mirrorState !== 'suspending') this.#suspendNumber = 0;
+  }
+
+  /** A joiner's presence overtakes its queued messages. SUSPENDED would then end the table that was just resumed. */
+  get #awaitsSuspended(): boolean {
+    return this.#mirrorState === 'resuming' && this.#suspendNumber > 0;
   }
 
   /** Continues the steps that waited for a group that can order changes. */
@@ -288,7 +304,7 @@ export class MirrorLifecycle {
    */
   presence(state: ReplicatedState): Entry[] {
     if (this.#mirrorState === 'suspended') return [];
-    if (this.defersPresence(state)) {
+    if (this.#awaitsSuspended || this.defersPresence(state)) {
       this.#announced = false;
       return [];
     }
@@ -369,7 +385,7 @@ export class MirrorLifecycle {
 
   /** Reports a RESUME to the group that came after this node had reported the state of its mirror. */
   #announcePresence(state: ReplicatedState): void {
-    if (this.#mirrorState !== 'resuming' || this.#announced) return;
+    if (this.#mirrorState !== 'resuming' || this.#announced || this.#awaitsSuspended) return;
     if (this.defersPresence(state)) return this.#core.controls.rereadMarkable?.();
     const number = this.#core.submit(this.presence(state));
     // Without this RESUME would be answered too early, as the mirror still counts as live.

@@ -1,6 +1,7 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { Errno } from '@dmlog/protocol';
 import { type Entry, EntryType, entry } from '../agreed/entries.js';
+import { Presence } from '../agreed/node-state.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { GroupMember } from '../group/contract.js';
@@ -9,7 +10,7 @@ import { Member } from '../membership/member.js';
 import type { Activation, MemberListener } from '../membership/member-types.js';
 import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
-import { doubtMarked } from './leg-changes.js';
+import { doubtMarked, giveUp } from './leg-changes.js';
 import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { ReplicaCore } from './replica-core.js';
 
@@ -137,6 +138,7 @@ export class Participation {
     this.#isNewMember = true;
     this.#transferNumber = 0;
     this.#ackRequestNumber = 0;
+    this.#lifecycle.memberChanged();
     const listener: MemberListener = {
       found: () => this.#found(),
       compare: () => image?.compare(this.#effects as ClusterEffects),
@@ -391,10 +393,7 @@ export class Participation {
     if (replaced) image?.forget(founded, pendingClears);
     else if (mayLackMarks) image?.forget();
     else if (resumed) image?.mistrust();
-    // The image cannot show what those nodes did in a region that is marked here.
-    const doubts =
-      image !== null && how.mayHaveBeenCutOff === true ? doubtMarked(state, recovery.recovered) : [];
-    if (doubts.length > 0) this.#core.submit(doubts);
+    if (mayLackMarks && image !== null) this.#doubtDirty(state, how.mayHaveBeenCutOff === true);
     if (!replaced && !resumed) return;
     if (resumed) {
       recovery.keepLeased(state, nodeId);
@@ -411,6 +410,21 @@ export class Participation {
     commits.awaitLeases(this.#core.marks.regions);
     this.#isNewMember = false;
     lifecycle.resendSuspended();
+  }
+
+  /** The image cannot show what other nodes have done meanwhile in a region that is dirty here. */
+  #doubtDirty(state: ReplicatedState, mayHaveBeenCutOff: boolean): void {
+    const core = this.#core;
+    const { recovery } = core;
+    const hasAbsent = [...state.nodes.values()].some(({ presence }) => presence === Presence.ABSENT);
+    // They may have written one leg after this node's copy.
+    const copies = mayHaveBeenCutOff || hasAbsent ? giveUp(state, recovery.underWay, core.bootId) : [];
+    if (copies.length > 0) {
+      recovery.forget(this.#effects as ClusterEffects);
+      recovery.releases(core.submit(copies));
+    }
+    const marks = mayHaveBeenCutOff ? doubtMarked(state) : [];
+    if (marks.length > 0) core.submit(marks);
   }
 
   #applied(number: number): void {

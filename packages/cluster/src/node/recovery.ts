@@ -35,8 +35,7 @@ export class Recovery {
   /** Number of the LEASE on its way, 0 for none. */
   #leaseNumber = 0;
   /**
-   * Number of the RELEASE on its way, 0 for none. After it another node may recover what is leased until
-   * then.
+   * See {@link releases}; 0 for none. After that message another node may recover what is leased until then.
    */
   #releaseNumber = 0;
   #preferred = -1;
@@ -124,7 +123,7 @@ export class Recovery {
     if (state?.givenUp.get(region) === true) this.#giveBack(state, nodeId);
   }
 
-  /** This node's message `number` gives all leases back: no region is handed out any more. */
+  /** This node's message `number` gives leases back or up. Until it is applied no copy begins, or counts. */
   releases(number: number): void {
     this.#releaseNumber = number;
   }
@@ -165,6 +164,7 @@ export class Recovery {
     if (this.handedOut === region) this.handedOut = -1;
     const leased = state.nodes.get(nodeId)?.leases.includes(region) === true;
     if (!leased || this.recovered.has(region)) return leased;
+    if (this.#releaseNumber !== 0) return false;
     if (!state.work.get(region)) {
       this.#giveBack(state, nodeId);
       return false;

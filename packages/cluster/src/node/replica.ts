@@ -71,7 +71,7 @@ export class Replica {
     if (kept !== null) {
       if (state !== null && member !== null) kept.copy.save(state, member.agreedRing, member.joiners);
       kept.record(
-        this.mirror,
+        this.#lifecycle.keptState,
         this.#lifecycle.flushFailed,
         timeouts.hasStopped,
         this.recovery,
