@@ -12,7 +12,9 @@ function asking(formerRing?: number) {
   const replica = { member, mirror: 'live', operational: true, state: { nodes }, controls: { notes } };
   const check = vi.fn<(done: (isChecked: boolean) => void) => void>();
   const onNodeLost = vi.fn();
-  const init = { replica, former: null, formerRing, onNodeLost, check, wake: () => {} };
+  const former =
+    formerRing === undefined ? null : { state: { nodes: new Map() }, agreedRing: { seq: formerRing } };
+  const init = { replica, former, onNodeLost, check, wake: () => {} };
   const checks = new ClearChecks(init as unknown as ConstructorParameters<typeof ClearChecks>[0]);
   const done = vi.fn();
   checks.afterStep();

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { parseJson } from '@dmlog/base';
-import type { Replica } from '@dmlog/cluster';
+import type { KeptReplica, Replica } from '@dmlog/cluster';
 import { type NodeState, Presence, Topic } from '@dmlog/cluster/internal';
 import { CheckNote, type CheckPeer, isConfirmed, requestsDue } from '@dmlog/legs/internal';
 
@@ -13,9 +13,8 @@ type Purpose = 'requests' | 'losses';
 
 interface ClearChecksInit {
   readonly replica: Replica;
-  /** The shared state as an earlier process left it, and the number of its ring. */
-  readonly former: Replica['state'];
-  readonly formerRing?: number | undefined;
+  /** The shared state and its ring, as an earlier process left them. */
+  readonly former: KeptReplica['history'];
   /** A node with a live table has left the state, and will confirm nothing. A check follows. */
   readonly onNodeLost: () => void;
   /** Checks this node's legs, and gives a failure to the replica. `done` gets whether that was possible. */
@@ -46,8 +45,8 @@ export class ClearChecks {
 
   constructor(init: ClearChecksInit) {
     this.#init = init;
-    this.#nodes = [...(init.former?.nodes.values() ?? [])];
-    this.#ring = init.formerRing;
+    this.#nodes = [...(init.former?.state.nodes.values() ?? [])];
+    this.#ring = init.former?.agreedRing.seq;
     this.#announce({});
   }
 

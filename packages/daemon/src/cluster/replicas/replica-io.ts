@@ -49,8 +49,7 @@ export class ReplicaIo {
       image &&
       new ClearChecks({
         replica,
-        former: init.kept?.history?.state ?? null,
-        formerRing: init.kept?.history?.agreedRing.seq,
+        former: init.kept?.history ?? null,
         onNodeLost: () => io.whenServing(() => io.interrupted?.suspect()),
         check: (done, isForOthers) => this.#check(done, isForOthers),
         wake: () => io.whenServing(wake),
@@ -88,7 +87,8 @@ export class ReplicaIo {
     const { replica, io } = this.#init;
     if (replica.hasFailedFlush === this.#hasFoundFailedFlush || replica.state === null) return;
     this.#hasFoundFailedFlush = replica.hasFailedFlush;
-    if (replica.hasFailedFlush && replica.state.nodes.size > 1)
+    // After lost writes this node has marked those regions, so a comparison would add nothing.
+    if (replica.hasFailedFlush && !replica.mayHaveLostWrites && replica.state.nodes.size > 1)
       io.interrupted?.suspectDirty(regionsOf(replica.state));
   }
 
