@@ -61,7 +61,7 @@ export class Checks {
     this.lostWrites = new LostWrites(legs, machines, coverage, (region) =>
       machines.some(
         (one) =>
-          membersOf(one).some(({ state }) => state?.suspect.get(region) === true) ||
+          membersOf(one).some(({ state }) => state !== null && this.#isSuspect(state, region)) ||
           this.replicasOf(one).some(
             ({ mayHaveLostWrites, state }) =>
               mayHaveLostWrites && state?.nodes.get(one.nodeId)?.marks.get(region) === true,
@@ -76,7 +76,16 @@ export class Checks {
     this.#glances = new Glances(machines, replicasOf);
     this.#agreement = new Agreement(machines, replicasOf);
     const logsOf = (machine: Device) => this.logsOf(machine);
-    this.#constancy = isGentle ? new Constancy(machines, logsOf, replicasOf) : null;
+    this.#constancy = isGentle ? new Constancy(machines, logsOf, replicasOf, disk) : null;
+  }
+
+  /** Or it will be, as soon as the group hears that the node with its mark has died. */
+  #isSuspect({ suspect, nodes }: ReplicatedState, region: number): boolean {
+    const hasDiedWithMark = ({ nodeId, bootId, off }: Device): boolean => {
+      const known = nodes.get(nodeId);
+      return known?.marks.get(region) === true && (off || known.bootId !== bootId);
+    };
+    return suspect.get(region) || this.#machines.some(hasDiedWithMark);
   }
 
   /** `happened`: something did; else only time went on. True where members have changed. */
@@ -280,9 +289,8 @@ export class Checks {
     if (this.newLeg.isUnseen && excuse('exchanged-disk')) return true;
     if (this.lostWrites.mayBeRead(region) && excuse('lost-cache-read')) return true;
     if (outcasts === null) return false;
-    const isLost = outcasts.isOut(machine) || outcasts.isBehind(machine) || outcasts.isAway(machine);
     return (
-      (isLost && excuse('unfenced-read')) ||
+      (outcasts.isUnheard(machine) && excuse('unfenced-read')) ||
       (outcasts.mayBeOld(region) && excuse('unfenced-write')) ||
       (outcasts.missed.may(machine, region) && excuse('missed-write')) ||
       (outcasts.letThrough.mayMiss(machine, region) && excuse('released-write'))

@@ -124,7 +124,8 @@ async function shorten(simulator: Simulator, report: Report): Promise<void> {
     report: short,
   } = await shrink(report, (order) => simulator.run({ ...orderOf(order.seed, false), ...order }), {
     runsMax: SHRINK_RUNS_MAX,
-    onProgress: (left, runs) => process.stderr.write(`\r${left} steps are left after ${runs} runs   `),
+    onProgress: (left, runs) =>
+      process.stderr.isTTY && process.stderr.write(`\r${left} steps are left after ${runs} runs   `),
   });
   process.stderr.write('\n');
   const told = await simulator.run({

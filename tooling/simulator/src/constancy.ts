@@ -4,6 +4,7 @@ import type { DirtyLog } from '@dmlog/log';
 import type { Device } from './device.js';
 import { excuse } from './excuses.js';
 import { SimulationFailure } from './failure.js';
+import type { LogDisk } from './log-disk.js';
 
 /**
  * I5, in runs where daemons die and are back at once, and nothing else goes wrong: a region that was in sync
@@ -15,14 +16,17 @@ export class Constancy {
   readonly #replicasOf: (device: Device) => readonly Replica[];
   /** Once all of them were live at the same time, with everything in sync, and no reload due. */
   #isReached = false;
-  /** No daemon had a state at some moment, and not all have had one since. */
-  #wereAllAway = false;
+  readonly #image: LogDisk | null;
+  /** What was dirty on the image while no daemon had a state. Empty once all have one again. */
+  readonly #dirtyWhileAway = new Set<number>();
 
   constructor(
     devices: readonly Device[],
     logsOf: (device: Device) => readonly DirtyLog[],
     replicasOf: (device: Device) => readonly Replica[],
+    image: LogDisk | null,
   ) {
+    this.#image = image;
     this.#devices = devices;
     this.#logsOf = logsOf;
     this.#replicasOf = replicasOf;
@@ -50,15 +54,29 @@ export class Constancy {
     const isMember = (device: Device): boolean =>
       this.#replicasOf(device).some(({ state }) => state !== null);
     const { length } = this.#devices.filter(isMember);
-    this.#wereAllAway = length === 0 || (this.#wereAllAway && length < this.#devices.length);
+    if (length === this.#devices.length) this.#dirtyWhileAway.clear();
+    if (length > 0 || this.#image === null) return;
+    for (let region = 0; region < this.#image.regionCount; region++)
+      if (!this.#image.isClean(region)) this.#dirtyWhileAway.add(region);
   }
 
   /** An absent node may have continued while all others were away. So the clears that the image lacks come into doubt. */
   #goesOnAlone(device: Device): boolean {
-    const nodes = this.#replicasOf(device).flatMap(({ state }) => [...(state?.nodes.values() ?? [])]);
+    const isExplained = ({ state }: Replica): boolean => {
+      if (state === null) return true;
+      const { regionCount, inSync, suspect, nodes } = state;
+      const lost = Array.from({ length: regionCount }, (_, r) => r).filter(
+        (r) => !inSync.get(r) || suspect.get(r),
+      );
+      return (
+        [...nodes.values()].some(({ presence }) => presence === Presence.ABSENT) &&
+        lost.length > 0 &&
+        lost.every((region) => this.#dirtyWhileAway.has(region))
+      );
+    };
     return (
-      this.#wereAllAway &&
-      nodes.some(({ presence }) => presence === Presence.ABSENT) &&
+      this.#dirtyWhileAway.size > 0 &&
+      this.#replicasOf(device).every(isExplained) &&
       excuse('unwritten-clear')
     );
   }

@@ -1,3 +1,4 @@
+import { DiskLog } from '@dmlog/log';
 import type { Checks } from './checks.js';
 import type { Device } from './device.js';
 import { excuse } from './excuses.js';
@@ -42,7 +43,9 @@ export class Operator {
     if (live.log.regionCount !== volume.regionCount) return true;
     if (!volume.parameters.clustered)
       return checks.logsOf(device).some((log) => {
-        const { needsTable } = log.summary();
+        const { needsTable, inSyncCount, regionCount } = log.summary();
+        // Status says "log failed". The kernel ignores some failed FLUSHes, but the log cannot tell which.
+        if (log instanceof DiskLog && log.hasFailedFlush && inSyncCount < regionCount) return true;
         // The daemon itself exchanges a table whose log has lost its state.
         return (
           needsTable === 'lost-writes' ||

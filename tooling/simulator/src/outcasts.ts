@@ -128,6 +128,11 @@ export class Outcasts {
     return this.#cleanAtParting.has(machine) && !this.#backAt.has(machine);
   }
 
+  /** The others have lost the machine, and do not know yet what it has done since. */
+  isUnheard(machine: Device): boolean {
+    return this.isOut(machine) || this.isBehind(machine) || this.isAway(machine);
+  }
+
   #hasCaughtUp(machine: Device): boolean {
     return this.#membersOf(machine).some(
       ({ state, phase, agreedRing }) =>
@@ -185,7 +190,7 @@ export class Outcasts {
   wrote(machine: Device, region: number, partings: number): void {
     this.letThrough.note(machine, region);
     if (!this.isOut(machine)) {
-      const isLate = this.#backAt.has(machine) || this.isBehind(machine);
+      const isLate = this.#cleanAtParting.has(machine) || this.isBehind(machine);
       if (isLate || partings !== this.partingsOf(machine)) this.#note(machine, region);
       return;
     }
@@ -291,7 +296,7 @@ export class Outcasts {
     if (writers === undefined) return [];
     for (const one of writers) {
       const isGone = this.#isFenced && one.bootId !== one.machine.bootId;
-      const isAway = this.isOut(one.machine) || this.isBehind(one.machine);
+      const isAway = this.isUnheard(one.machine);
       if (one.backAt >= 0 || (isAway && !isGone)) continue;
       one.backAt = this.#position();
       if (one.onImage) this.#overwritten.set(region, one.machine.nowMs + SEEN_AFTER_MS);

@@ -727,4 +727,16 @@ export const STORY_SEEDS = [
   16_000_044_883,
   // Without failover the log device fails a mark. The region becomes work, and a suspend gives it up for a write.
   16_100_036_864,
+  // A daemon dies in a suspend: after the last CLEAR, and twice before a growth.
+  16_100_030_024, 16_000_015_817,
+  // A frozen node writes late, and its daemon is gone by then.
+  16_100_018_400,
+  // The kernel ignores a failed FLUSH during a resync.
+  16_202_000_481,
+  // All legs fail, and one that is not the first works again.
+  16_209_000_159,
+  // A restarted daemon's SUSPENDED is queued when the next table is resumed.
+  16_300_005_430,
+  // A daemon dies with unannounced copies. An absent node returns, writes one leg, and leaves no state.
+  16_300_008_788,
 ];
