@@ -290,13 +290,6 @@ export class RegionBitmap {
     for (let w = 0; w <= this.last; w++) this.replace(w, this.words[w] as number, theirs[w] as number);
   }
 
-  /** A new bitmap with the same bits. */
-  clone(options: Omit<RegionBitmapOptions, 'memory'> = {}): RegionBitmap {
-    const copy = new RegionBitmap(this.regionCount, options);
-    copy.copyFrom(this);
-    return copy;
-  }
-
   /** Same region count and same bits? False, not an error, for another region count. */
   equals(other: RegionBitmap): boolean {
     if (other.regionCount !== this.regionCount || other.setBits !== this.setBits) return false;
@@ -400,4 +393,14 @@ function maskWithin(w: number, from: number, to: number): number {
   if (from > first) mask <<= from - first;
   if (to < first + WORD_BITS) mask &= (1 << (to - first)) - 1;
   return mask;
+}
+
+/** A new bitmap with the bits of `source`. */
+export function cloneBitmap(
+  source: RegionBitmap,
+  options: Omit<RegionBitmapOptions, 'memory'> = {},
+): RegionBitmap {
+  const copy = new RegionBitmap(source.regionCount, options);
+  copy.copyFrom(source);
+  return copy;
 }

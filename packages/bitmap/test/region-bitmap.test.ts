@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bitmapBytes, RegionBitmap } from '../src/index.js';
+import { bitmapBytes, cloneBitmap, RegionBitmap } from '../src/index.js';
 import { bitmapOf, bitPatterns, expectSame, Model, modelOf, patternPairs, regionCounts } from './model.js';
 
 const steps = fc.array(
@@ -97,7 +97,7 @@ describe('RegionBitmap against the model', () => {
     fc.assert(
       fc.property(patternPairs, ([bits]) => {
         const bitmap = bitmapOf(modelOf(bits));
-        const clone = bitmap.clone();
+        const clone = cloneBitmap(bitmap);
         bitmap.fill(false);
         expectSame(clone, modelOf(bits));
       }),

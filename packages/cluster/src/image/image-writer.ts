@@ -1,4 +1,4 @@
-import { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 import { imageBytes, type LogParameters, type SyncMode } from '@dmlog/log';
 import {
   adoptBits,
@@ -515,7 +515,7 @@ export class ImageWriter {
   #unknownDirty(image: Uint8Array, clean: RegionBitmap): RegionBitmap | null {
     const onImage = new RegionBitmap(this.#init.parameters.regionCount);
     onImage.load(image.subarray(BITMAP_OFFSET));
-    const found = clean.clone();
+    const found = cloneBitmap(clean);
     if (!this.outage.isOutdated) {
       found.andNot(onImage);
       this.#clears.takeFrom(found);

@@ -1,4 +1,4 @@
-import { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 
 /** Memory that outlives the process, with what an earlier one left. */
 export interface KeptClears {
@@ -52,7 +52,7 @@ export class UnwrittenClears {
   /** The clears of both generations; null: none. */
   all(): RegionBitmap | null {
     if (this.#younger.count + this.#older.count === 0) return null;
-    const regions = this.#younger.clone({ searchZeros: false });
+    const regions = cloneBitmap(this.#younger, { searchZeros: false });
     regions.or(this.#older);
     return regions;
   }

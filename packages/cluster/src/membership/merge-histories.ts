@@ -1,4 +1,4 @@
-import { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 import { bootIdWords, type Entry, EntryType, runEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 
@@ -21,14 +21,14 @@ export function mergeHistories(
   oneLeg: ReadonlySet<number> | null,
   hint: number,
 ): Entry[] {
-  const marks = held.clone();
+  const marks = cloneBitmap(held);
   const mine = state.nodes.get(self.nodeId);
   if (mine !== undefined) marks.or(mine.marks);
   const doubts = new RegionBitmap(state.regionCount);
   doubts.fill(true);
   doubts.andNot(state.inSync);
   doubts.or(state.suspect);
-  const inSync = state.inSync.clone();
+  const inSync = cloneBitmap(state.inSync);
   const givenUp = new RegionBitmap(state.regionCount);
   if (oneLeg === null) givenUp.copyFrom(state.givenUp);
   else for (const region of oneLeg) if (state.givenUp.get(region)) givenUp.set(region);
@@ -43,7 +43,7 @@ export function mergeHistories(
   ];
   for (const node of state.nodes.values()) {
     if (node.nodeId === self.nodeId) continue;
-    const others = node.marks.clone();
+    const others = cloneBitmap(node.marks);
     entries.push(...runEntries(EntryType.BROUGHT_OTHERS, others, [node.nodeId, ...bootIdWords(node.bootId)]));
   }
   return entries;

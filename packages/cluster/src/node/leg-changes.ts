@@ -1,6 +1,6 @@
 /** The entries that a node submits when the legs of a mirror change, or are found to differ. */
 
-import { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 import { bootIdWords, type Entry, EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ImageWriter } from '../image/image-writer.js';
@@ -30,7 +30,7 @@ export function doubtLacking(
   if (member === null || state === null) return () => false;
   unwritten?.and(state.clean);
   const kept = isNew ? unwritten : (image?.record.untouched ?? null);
-  const lacking = state.clean.clone();
+  const lacking = cloneBitmap(state.clean);
   if (kept !== null) lacking.andNot(kept);
   member.submit([...runEntries(EntryType.FOUND_DIRTY, lacking), entry(EntryType.REQUEST_ACKS)]);
   let isOutOfSync: (() => boolean) | null = null;
@@ -55,7 +55,7 @@ function giveUpSuspect(
   if (suspect.count === 0) return () => true;
   const self = nodes.get(member.self.nodeId);
   if (self === undefined) return () => false;
-  const regions = suspect.clone();
+  const regions = cloneBitmap(suspect);
   const givenUp = runEntries(EntryType.BROUGHT_GIVEN_UP, regions, bootIdWords(self.bootId));
   member.submit([...givenUp, entry(EntryType.REQUEST_ACKS)]);
   return () => {
@@ -93,7 +93,7 @@ export function doubtRegions(
 
 /** The entries that make all marked regions suspect. */
 export function doubtMarked(state: ReplicatedState): Entry[] {
-  const regions = state.inSync.clone();
+  const regions = cloneBitmap(state.inSync);
   regions.andNot(state.clean);
   regions.andNot(state.suspect);
   const marked: number[] = [];

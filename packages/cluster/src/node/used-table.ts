@@ -3,7 +3,7 @@
  * region for written for good, so the node doubts only written ones (rule: ever dirty means written).
  */
 
-import type { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, type RegionBitmap } from '@dmlog/bitmap';
 import { bootIdWords, type Entry, EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ReplicaCore } from './replica-core.js';
@@ -14,7 +14,7 @@ export function reconnectEntries(core: ReplicaCore, state: ReplicatedState, isFo
   if (!isFounder) return marks;
   // The kernel may assume any of these regions in sync. It would then write one leg without asking whether
   // another node recovers the region.
-  const work = state.work.clone();
+  const work = cloneBitmap(state.work);
   return [...marks, ...runEntries(EntryType.BROUGHT_IN_SYNC, work, bootIdWords(core.bootId))];
 }
 

@@ -1,5 +1,5 @@
 import { errorText, isOwnFault, SECTOR_BYTES } from '@dmlog/base';
-import { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 import { DeviceError } from '@dmlog/block-device';
 import { LostWritesError, type Range } from '@dmlog/block-device/internal';
 import type { LogParameters } from '@dmlog/log';
@@ -126,7 +126,7 @@ export class InterruptedFlush {
     const suspects = this.#suspects === 'unlisted' ? unflushedOf(regions) : this.#suspects;
     this.#suspects = suspects;
     if (regions.suspect !== undefined) suspects.andNot(regions.suspect);
-    const due = suspects.clone({ searchZeros: false });
+    const due = cloneBitmap(suspects, { searchZeros: false });
     due.and(regions.inSync);
     for (const region of regions.copied ?? []) if (suspects.get(region)) due.set(region);
     const byte = due.count === 0 ? null : await findDifference(legs, this.#rangesOf(due));
@@ -159,7 +159,7 @@ function lost(what: string): Error {
 
 /** The regions of which a leg may have data in its cache only, and that no later copy would overwrite. */
 function unflushedOf({ inSync, clean, marks, leased }: LogRegions): RegionBitmap {
-  const regions = inSync.clone({ searchZeros: false });
+  const regions = cloneBitmap(inSync, { searchZeros: false });
   regions.andNot(clean);
   if (marks !== undefined) regions.and(marks);
   for (const region of leased) regions.set(region);

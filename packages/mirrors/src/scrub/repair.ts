@@ -1,5 +1,5 @@
 import { errorText, POLL_MS, pollFor } from '@dmlog/base';
-import type { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, type RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import type { MirrorLine } from '@dmlog/device-mapper';
@@ -138,7 +138,7 @@ export async function reportRewritten(
 
 /** Those of the compared `regions` that the report shows as equal. */
 function equalAmong(regions: RegionBitmap, { different, undecided, outOfSync }: ScrubReport): RegionBitmap {
-  const equal = regions.clone();
+  const equal = cloneBitmap(regions);
   for (const open of [different, undecided, outOfSync]) equal.andNot(open);
   return equal;
 }
