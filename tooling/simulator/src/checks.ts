@@ -245,7 +245,12 @@ export class Checks {
     // That daemon may have gone on alone while the others were handing over.
     const isUnseen = (one: Device) =>
       isComing(one) && one.kernel.live !== null && this.#membersOf(one).length === 0;
-    if (!authorities.some((one) => inGroup.has(one)) && this.#machines.some(isUnseen)) return null;
+    // A joiner of a later ring waits for that daemon's snapshot.
+    const isOvertaken = this.#machines.some((one) =>
+      this.#membersOf(one).some(({ agreedRing }) => agreedRing.seq > newest),
+    );
+    const hasAuthority = !isOvertaken && authorities.some((one) => inGroup.has(one));
+    if (!hasAuthority && this.#machines.some(isUnseen)) return null;
     const takePart = authorities.filter((one) => one.operational && inGroup.has(one)).length;
     const needed = takePart > 1 && !this.#machines.some(isComing) ? 2 : 1;
     // A node that is cut off brings its own marks along when it is back (rule: marks belong to nodes).

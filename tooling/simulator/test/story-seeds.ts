@@ -739,4 +739,6 @@ export const STORY_SEEDS = [
   16_300_005_430,
   // A daemon dies with unannounced copies. An absent node returns, writes one leg, and leaves no state.
   16_300_008_788,
+  // A core log's donor hands over while a joiner waits, and a third node is cut off.
+  16_600_000_412,
 ];
