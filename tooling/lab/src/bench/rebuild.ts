@@ -1,7 +1,7 @@
 /** The rebuild of a leg beside md raid1: how fast it is, and what is left for programs meanwhile. */
 
 import { disk } from '../disk.js';
-import { fioCommand, fioResult } from '../fio.js';
+import { type FioJob, fioCommand, fioResult } from '../fio.js';
 import type { Lab } from '../lab.js';
 import type { Machine } from '../machine.js';
 import { programPath } from '../programs.js';
@@ -9,7 +9,6 @@ import { startSingled } from '../singled.js';
 import { ensureMdadm } from '../tools.js';
 
 const DMLOGCTL = `node ${programPath('dmlogctl')}`;
-/** No rebuild may end under its load, whose time would count all the same. */
 const MIB = 4096;
 const SECTORS = MIB * 2048;
 /** Rates are taken over this time, or until the rebuild ends. */
@@ -83,15 +82,31 @@ export async function rebuildRates(
   return rows;
 }
 
-/** MiB a second of the rebuild, and the requests a second of a load of 4 KiB at random, 16 deep. */
+const FIO_OUTPUT = '/run/tmp/rebuild.fio';
+
+/** Shell commands that start a load, and return once fio has made its queue. `stop` prints its result. */
+function loadOn(device: string, pattern: FioJob['pattern']): { start: string; stop: string } {
+  const fio = fioCommand({ device, pattern, size: MIB * 2 ** 20, seconds: 60, depth: 16 });
+  return {
+    start: `${fio} >${FIO_OUTPUT} & fio=$!
+      for i in $(seq 200); do grep -qF '[aio]' /proc/$fio/maps && break; sleep 0.05; done`,
+    stop: `kill -INT $fio; wait $fio || true; cat ${FIO_OUTPUT}`,
+  };
+}
+
+/**
+ * MiB a second of the rebuild, and the requests a second of a load of 4 KiB at random, 16 deep. The load ends
+ * with the rebuild, so that both rates are of the same time.
+ */
 async function measure(machine: Machine, subject: Subject, load: (typeof LOADS)[number]): Promise<number[]> {
-  const job = { device: subject.device, size: MIB * 2 ** 20, seconds: SECONDS, depth: 16 };
-  const wait = `for i in $(seq ${SECONDS * 5}); do sleep 0.2; [ $(${subject.copied}) -lt ${SECTORS} ] || break; done`;
+  const { start = '', stop = '' } = load === null ? {} : loadOn(subject.device, load);
   const { stdout } = await machine.run(
     `${subject.up}
+    ${start}
     before=$(${subject.copied}); read from _ </proc/uptime
-    ${load === null ? wait : fioCommand({ ...job, pattern: load })}
+    for i in $(seq ${SECONDS * 5}); do sleep 0.2; [ $(${subject.copied}) -lt ${SECTORS} ] || break; done
     after=$(${subject.copied}); read to _ </proc/uptime
+    ${stop}
     ${subject.down}
     echo; echo $before $after $from $to`,
     { timeoutMs: 300_000 },
@@ -99,9 +114,9 @@ async function measure(machine: Machine, subject: Subject, load: (typeof LOADS)[
   const [before = 0, after = 0, from = 0, to = 0] = (stdout.trim().split('\n').at(-1) ?? '')
     .split(' ')
     .map(Number);
+  if (before >= SECTORS) throw new Error('the rebuild has ended before it was measured: enlarge the mirror');
   const rate = (after - before) / 2048 / (to - from);
   if (load === null) return [rate];
-  if (after >= SECTORS) throw new Error('the rebuild has ended under its load: enlarge the mirror');
   const { writesPerSecond, readsPerSecond } = fioResult(stdout);
   return [rate, writesPerSecond + readsPerSecond];
 }
