@@ -2,6 +2,7 @@ import { isCleanIn, ReplyKind } from '@dmlog/log';
 import { BITMAP_OFFSET, freshControl } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
+import { EntryType, entry } from '../src/agreed/entries.js';
 import { ClusterEffects } from '../src/cluster-effects.js';
 import { LATE_WRITE_MS } from '../src/image/image-writer.js';
 import { KeptReplica } from '../src/kept/kept-replica.js';
@@ -207,6 +208,24 @@ it('a table that is resumed while the next daemon ends its suspend has its new m
   daemon.flushes = 'well';
   for (let ms = 2; ms < 5000; ms += 500) daemon.tick(log, ms);
   expect(daemon.replica.state?.clean.get(3), 'after a failed flush of the legs').toBe(false);
+});
+
+it('a RESUME waits for no SUSPENDED that was lost with the group', () => {
+  const memory = freshMemory();
+  const { daemon: before, log: old } = inUse({ kept: KeptReplica.fresh(memory, REGIONS) });
+  const { daemon, log } = diedSuspending(before, old, memory);
+  let answer = (): number | undefined => undefined;
+  // Each member numbers its messages from 1, so the next one's first message could pass for SUSPENDED.
+  daemon.onJoined = () => void daemon.replica.member?.submit([entry(EntryType.REQUEST_ACKS)]);
+  daemon.onFlushed = () => {
+    daemon.onFlushed = () => {};
+    daemon.loseGroup();
+    daemon.onJoined = () => {
+      answer = daemon.send(log, 'RESUME');
+    };
+  };
+  for (let ms = 1; ms < 5000; ms += 500) daemon.tick(log, ms);
+  expect([answer(), daemon.replica.mirror]).toEqual([0, 'live']);
 });
 
 it('who takes the image over looks at it once more, as a write of the process before may get there late', () => {

@@ -278,9 +278,9 @@ export class MirrorLifecycle {
     if (number === this.#suspendNumber) this.#suspendNumber = this.#mirrorState === 'suspending' ? -1 : 0;
   }
 
-  /** The messages of the previous member may never arrive. */
+  /** The previous member's SUSPENDED may never arrive. A suspend that is still under way repeats it. */
   memberChanged(): void {
-    if (this.#mirrorState !== 'suspending') this.#suspendNumber = 0;
+    if (this.#suspendNumber > 0) this.applied(this.#suspendNumber);
   }
 
   /** A joiner's presence overtakes its queued messages. SUSPENDED would then end the table that was just resumed. */
