@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { formatBytes } from '@dmlog/base';
-import { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 import { imageBytes } from '@dmlog/log';
 import { IMAGE_VERSION } from '@dmlog/log/internal';
 import { ExitCode } from '@dmlog/mirrors';
@@ -173,8 +173,7 @@ function compare(image: Image, other: Image | null, differing: RegionBitmap | nu
 }
 
 function onlyIn(a: RegionBitmap, b: RegionBitmap): number {
-  const only = new RegionBitmap(a.regionCount);
-  only.copyFrom(a);
+  const only = cloneBitmap(a);
   only.andNot(b);
   return only.count;
 }

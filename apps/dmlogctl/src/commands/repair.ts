@@ -2,7 +2,7 @@ import { closeSync, fsyncSync, openSync, realpathSync, writeSync } from 'node:fs
 import { stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { namesIn, textIn } from '@dmlog/base';
-import { RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, type RegionBitmap } from '@dmlog/bitmap';
 import { deviceNumberOf } from '@dmlog/block-device';
 import { holderNamesOf } from '@dmlog/block-device/internal';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
@@ -158,8 +158,7 @@ function writeBackup(file: string, bytes: Uint8Array): void {
 }
 
 function newlyDirty({ cleanBefore, cleanAfter }: Repair): RegionBitmap {
-  const lost = new RegionBitmap(cleanBefore.regionCount);
-  lost.copyFrom(cleanBefore);
+  const lost = cloneBitmap(cleanBefore);
   lost.andNot(cleanAfter);
   return lost;
 }

@@ -1,4 +1,4 @@
-import { bitmapBytes, RegionBitmap } from '@dmlog/bitmap';
+import { bitmapBytes, cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 import { type ImageHeader, imageBytes, judgeHeader, readHeader, writeHeader } from '@dmlog/log';
 import { BITMAP_OFFSET, IMAGE_VERSION, REGION_COUNT_MAX } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '@dmlog/mirrors';
@@ -127,8 +127,7 @@ export function planRepair(
   const cleanBefore = new RegionBitmap(regionCount);
   cleanBefore.load(bitmap(image));
   cleanBefore.clearRange(trustedCount, regionCount);
-  const cleanAfter = new RegionBitmap(regionCount);
-  cleanAfter.copyFrom(cleanBefore);
+  const cleanAfter = cloneBitmap(cleanBefore);
   if (allDirty) cleanAfter.clearRange(0, regionCount);
   for (const [from, to] of dirty) cleanAfter.clearRange(from, to + 1);
   assertOnlyDirtier(cleanBefore, cleanAfter);
@@ -152,8 +151,7 @@ export function planRepair(
 
 /** A wrongly clean bit would let legs differ silently, so every repair is checked for that. */
 function assertOnlyDirtier(before: RegionBitmap, after: RegionBitmap): void {
-  const gained = new RegionBitmap(after.regionCount);
-  gained.copyFrom(after);
+  const gained = cloneBitmap(after);
   gained.andNot(before);
   if (gained.count > 0)
     throw new Error('the repair would make regions clean: this is a bug, nothing was written');
