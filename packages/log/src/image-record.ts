@@ -17,7 +17,7 @@
  * |     40 |    8 | region count  | u64    | as in the header, unless a log without records has changed the length since   |
  * |     48 |    8 | boot          | bytes  | the boot in which the device numbers hold; zeros: unknown                     |
  * |     56 |    1 | in the table  | u8     | how many legs, from the first, are in the table; the others are missing       |
- * |     57 |    1 | –             |        | zero                                                                          |
+ * |     57 |    1 | filler        | u8     | not read; keeps the sector from resembling a partition table                  |
  * |     58 |    2 | new           | u16    | bit n: leg n is stale only until its resync has ended                         |
  * |     60 |    4 | stamp         | u32    | tells this log from earlier logs of the mirror (`SavedLegs`); 0: none           |
  * |     64 | 48·n | leg           |        | the table's in its order, then those that are missing                         |
@@ -35,7 +35,7 @@
  * trusted as it is. See {@link recordFault} for a record that cannot be read.
  */
 import { crc32 } from '@dmlog/bitmap';
-import { IMAGE_MAGIC, readHeader } from './image.js';
+import { IMAGE_MAGIC, readHeader, resemblesPartitionTable } from './image.js';
 
 export const RECORD_OFFSET = 16;
 /** MAX_NR_MIRRORS of drivers/md/dm-raid1.c. */
@@ -64,6 +64,7 @@ const AT = {
   regionCount: 40,
   boot: 48,
   inTable: 56,
+  filler: 57,
   isNew: 58,
   stamp: 60,
   leg: 64,
@@ -239,7 +240,11 @@ export function writeImageRecord(image: Uint8Array, record: Omit<ImageRecord, 'l
     true,
   );
   for (const [i, leg] of devices.entries()) writeLeg(image, AT.leg + i * LEG_BYTES, leg);
-  data.setUint32(AT.crc, crc32(image, AT.version, END), true);
+  for (let filler = 0; filler <= 0xff; filler++) {
+    data.setUint8(AT.filler, filler);
+    data.setUint32(AT.crc, crc32(image, AT.version, END), true);
+    if (!resemblesPartitionTable(image, record.regionCount)) break;
+  }
   return before.some((byte, i) => byte !== image[RECORD_OFFSET + i]);
 }
 

@@ -14,6 +14,7 @@
  */
 
 import { type BlockSet, bitmapBytes, type RegionBitmap } from '@dmlog/bitmap';
+import { SECTOR_BYTES } from '@dmlog/protocol';
 import { REGION_COUNT_MAX, type SyncMode } from './parameters.js';
 
 export const IMAGE_MAGIC = 0x4d695272;
@@ -98,6 +99,23 @@ export function toCopyImage(image: Uint8Array): void {
 /** Undoes {@link toCopyImage}. Any other image stays as it is. */
 export function toPlainImage(image: Uint8Array): void {
   if (isCopyImage(image)) view(image).setUint32(4, IMAGE_VERSION, true);
+}
+
+const POWERTEC_SUM_START = 0x2a;
+
+/**
+ * Whether a kernel could take sector 0 for a PowerTec partition table, once it has the header for `regionCount`.
+ * That format has no magic, only an 8-bit sum in its last byte (block/partitions/acorn.c).
+ */
+export function resemblesPartitionTable(image: Uint8Array, regionCount: number): boolean {
+  const sector = new Uint8Array(SECTOR_BYTES);
+  sector.set(image.subarray(0, SECTOR_BYTES));
+  writeHeader(sector, regionCount);
+  return [IMAGE_VERSION, COPY_VERSION].some((version) => {
+    view(sector).setUint32(4, version, true);
+    const sum = sector.subarray(0, -1).reduce((total, byte) => total + byte, POWERTEC_SUM_START);
+    return (sum & 0xff) === sector.at(-1);
+  });
 }
 
 /** How the image that was read is to be taken. */

@@ -1,7 +1,8 @@
 import { crc32 } from '@dmlog/bitmap';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { type LegIdentity, recordFault } from '../src/image-record.js';
+import { toCopyImage } from '../src/image.js';
+import { type ImageRecord, type LegIdentity, recordFault, writeImageRecord } from '../src/image-record.js';
 import type { ImageSubject } from '../src/image-subject.js';
 import { readImageRecord } from '../src/index.js';
 import { TestHost } from './host.js';
@@ -131,6 +132,23 @@ describe('an image', () => {
       damaged[at] = (damaged[at] as number) ^ 1;
       expect(readImageRecord(damaged)).toBeNull();
       expect(recordFault(damaged), `byte ${at}`).toContain('damaged');
+    }
+  });
+
+  it('is never taken for a PowerTec partition table, alone or as one of several copies', () => {
+    const hasTableSum = (media: Uint8Array): boolean =>
+      media.subarray(0, 511).reduce((sum, byte) => (sum + byte) % 256, 0x2a) === media[511];
+    const media = image();
+    const record = readImageRecord(media) as ImageRecord;
+    for (let stamp = 1; stamp <= 4096; stamp++) {
+      writeImageRecord(media, { ...record, stamp });
+      const copy = media.slice();
+      toCopyImage(copy);
+      expect([hasTableSum(media), hasTableSum(copy), readImageRecord(media)?.stamp]).toEqual([
+        false,
+        false,
+        stamp,
+      ]);
     }
   });
 
