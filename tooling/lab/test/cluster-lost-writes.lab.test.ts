@@ -104,13 +104,19 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
     await expect.poll(flushes, WAIT).toBeGreaterThan(flushed);
   }
 
+  /** Either node may copy the region, and keeps it marked until its next flush. A restarted daemon has none due. */
+  async function settled(ids: readonly number[]): Promise<void> {
+    for (const id of ids) await rig.daemon(id).set(FLUSH_SOON);
+    await rig.settled(ids, mirror);
+  }
+
   /** The node finds out, and its next table has the region copied. */
   async function expectCopied(id: number, ids: readonly number[]): Promise<void> {
     await expect
       .poll(async () => (await rig.daemon(id).status()).logs[0]?.needsTable, WAIT)
       .toBe('lost-writes');
     await mirror.reload(rig.machine(id));
-    await rig.settled(ids, mirror);
+    await settled(ids);
     expect(differing()).toEqual([]);
     expect(rig.lostWrites(mirror)).toEqual([]);
     await expect.poll(() => mirror.dirtyOnImage(), WAIT).toEqual([]);
@@ -128,7 +134,7 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
     await rig.startDaemon(2);
     await rig.machine(2).start('dmsetup status --noflush m');
     await rig.daemon(2).process.waitFor(`differ in sector ${350 * REGION_SECTORS}`, WAIT.timeout);
-    await rig.settled([1, 2], mirror);
+    await settled([1, 2]);
     expect(differing()).toEqual([]);
     expect(rig.lostWrites(mirror)).toEqual([]);
   });
