@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { expect, it } from 'vitest';
 import { shellQuote } from '../src/channel.js';
 import { corosyncConf } from '../src/corosync.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';

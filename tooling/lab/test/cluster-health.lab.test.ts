@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { bootCluster, type Cluster, disk } from '../src/index.js';
 import { HTTP_SOCKET, Observer } from './health-rig.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { readImageRecord } from '@dmlog/log';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { bootCluster, type Cluster, disk } from '../src/index.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, disk } from '../src/index.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 /** If a FLUSH failed after a failed fsync, the kernel would write a lone leg's regions without marking them again. */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import type { DaemonStatus } from '@dmlog/control';
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';

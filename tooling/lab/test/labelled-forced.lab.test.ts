@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { expect, it, onTestFinished } from 'vitest';
 import { bootCluster, type Disk, disk, type Machine } from '../src/index.js';
 import { DATA_AT, FINE_GRAINED, LabelledRig, withoutReloads } from './labelled-rig.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { expect, it, onTestFinished } from 'vitest';
 import { bootCluster, disk, type Machine } from '../src/index.js';
 import { BLOCK_BYTES, interleaved, lostWrites, type Writer } from './block-writer.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { PACKAGE_DIRECTORY } from '../src/constants.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { beforeAll, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { beforeAll, describe, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
