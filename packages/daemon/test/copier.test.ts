@@ -3,9 +3,9 @@ import { ResyncMode, type ResyncState } from '@dmlog/legs/internal';
 import { DiskLog, Effects, imageBytes, parseConstructor, ReplyKind } from '@dmlog/log';
 import { Errno, encodeRequestInto, FrameView, RequestType } from '@dmlog/protocol';
 import { pino } from 'pino';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Copier } from '../src/resync/copier.js';
-import { CopyLimits } from '../src/resync/copy-limits.js';
+import { CopyLimits, PAUSE_MS_MAX } from '../src/resync/copy-limits.js';
 
 const { RESUME, IN_SYNC, MARK_REGION, CLEAR_REGION, FLUSH, GET_RESYNC_WORK } = RequestType;
 const REGIONS = 32;
@@ -91,6 +91,10 @@ class Mirror {
     return effects.reply;
   }
 
+  get readsUnderWay(): number {
+    return this.#reads.length;
+  }
+
   /** Lets copies end until so many regions are in sync. */
   copyUntil(count: number): Promise<void> {
     return this.runUntil(() => this.log.inSyncCount, count);
@@ -116,6 +120,19 @@ describe('a region that is out of sync is called in sync at once', () => {
     mirror.areReadsDirect = areReadsDirect;
     expect(mirror.ask(IN_SYNC, 20)).toBe(reply);
   });
+});
+
+it('one copy runs at a time beside other I/O, and three once that has ended', async () => {
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
+  onTestFinished(() => clock.mockRestore());
+  const mirror = new Mirror(RESYNC);
+  mirror.ask(IN_SYNC, 20);
+  mirror.ask(GET_RESYNC_WORK);
+  await vi.waitFor(() => expect(mirror.readsUnderWay).toBeGreaterThan(0));
+  expect(mirror.readsUnderWay).toBe(1);
+  clock.mockReturnValue(PAUSE_MS_MAX);
+  mirror.ask(GET_RESYNC_WORK);
+  expect(mirror.readsUnderWay).toBe(3);
 });
 
 describe.each([

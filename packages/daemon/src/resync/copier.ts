@@ -323,6 +323,7 @@ export class Copier implements ServedCopier {
     if (this.#runs.hasPassedAll || !(log instanceof DiskLog)) return false;
     if (!mayAnswerEarly(this.#state, () => areReadsDirect(uuid))) return false;
     if (!this.hasAnsweredEarly) this.plan({ ...this.#state, hasAnsweredEarly: true });
+    this.#runs.share();
     return true;
   }
 

@@ -75,6 +75,7 @@ export class Pace {
   #atMs = 0;
   #idleUntilMs = 0;
   #urgentAtMs = Number.NEGATIVE_INFINITY;
+  #sharedAtMs = Number.NEGATIVE_INFINITY;
 
   /** How long to wait before asking again; 0: a copy may begin. `bytesPerSecond` 0: no limit. */
   waitMs(nowMs: number, bytesPerSecond: number): number {
@@ -99,6 +100,15 @@ export class Pace {
   /** No read or write has waited for a copy of its own lately. */
   isUndisturbed(nowMs: number): boolean {
     return nowMs - this.#urgentAtMs >= PAUSE_MS_MAX;
+  }
+
+  /** A read or write goes ahead without a copy of its own, and shares the disks with the background copies. */
+  share(nowMs: number): void {
+    this.#sharedAtMs = nowMs;
+  }
+
+  isShared(nowMs: number): boolean {
+    return nowMs - this.#sharedAtMs < PAUSE_MS_MAX;
   }
 
   /** A background copy has ended. Copies may take `percent` of the time. */

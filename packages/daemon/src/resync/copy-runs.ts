@@ -34,6 +34,11 @@ export class CopyRuns {
     return this.#running.has(region);
   }
 
+  /** See `RunningCopies.share`. */
+  share(): void {
+    this.#running.share();
+  }
+
   /** Copies a region that the kernel waits for, regardless of the rate limits. */
   beginUrgent(region: number, legs: OpenLegs): void {
     if (this.#isDue(region)) this.#running.begin({ from: region, to: region + 1 }, legs, true);

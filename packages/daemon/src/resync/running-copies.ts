@@ -68,8 +68,14 @@ export class RunningCopies {
 
   /** Few enough copies are under way for another one in the background, and no pause has begun. */
   get hasRoom(): boolean {
-    const most = this.#init.limits.percent < 100 ? 1 : BACKGROUND_RUNS;
+    const most =
+      this.#init.limits.percent < 100 || this.#pace.isShared(performance.now()) ? 1 : BACKGROUND_RUNS;
     return this.#runs.size < most && this.#timer === null;
+  }
+
+  /** Other I/O uses the disks. For a while only one background copy runs at a time. */
+  share(): void {
+    this.#pace.share(performance.now());
   }
 
   has(region: number): boolean {
