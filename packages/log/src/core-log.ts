@@ -421,14 +421,15 @@ export class CoreLog implements DirtyLog {
   #setRegionSync(view: FrameView, effects: Effects): void {
     const region = view.region(0);
     if (!(region < this.regionCount)) return effects.fail(Errno.EINVAL);
+    // Only the daemon that handed the region out knew whether a leg has failed a flush since the copy.
+    const counts = region === this.#work.lease || !this.hasLostState;
     if (region === this.#work.lease) this.#work.lease = -1;
-    if (view.inSync()) this.#setInSync(region, effects);
-    else {
+    if (!view.inSync()) {
       this.#work.stop();
       this.inSync.clear(region);
       this.onMarked(region);
       if (this.clean.clear(region)) this.onDirtied(region);
-    }
+    } else if (counts) this.#setInSync(region, effects);
     // After the bit: a lease that is kept too long is offered again, one that is forgotten too early is not.
     this.commit();
     effects.ack();

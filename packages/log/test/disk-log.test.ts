@@ -653,6 +653,13 @@ describe('a log that the kernel reconnects to after its daemon died', () => {
     host.log.checkInvariants();
   });
 
+  it('counts no copy that the kernel had begun for the dead daemon', () => {
+    const host = reconnected();
+    expect(host.ask(R.IN_SYNC, 3).first).toBe(0);
+    expect(host.ask(R.SET_REGION_SYNC, 3, 1).kind).toBe(ReplyKind.ACK);
+    expect(host.ask(R.IN_SYNC, 3).first).toBe(0);
+  });
+
   it('does not take a flush of the legs that began before the suspend for one', () => {
     const host = reconnected();
     host.ask(R.MARK_REGION, 1);

@@ -741,4 +741,6 @@ export const STORY_SEEDS = [
   16_300_008_788,
   // A core log's donor hands over while a joiner waits, and a third node is cut off.
   16_600_000_412,
+  // The state is lost between the kernel's copy and its report, while a leg is due to lose its cache.
+  16_700_001_737,
 ];
