@@ -1,7 +1,7 @@
 import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
-import { bootCluster, type Cluster, type Disk, disk, legsEqual } from '../src/index.js';
+import { bootCluster, type Cluster, type Disk, disk, legsEqual, mirrorTable } from '../src/index.js';
 import { Rig, SLOW, writeBlock } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -104,4 +104,20 @@ describe('a bare mirror, while another node has corosync and no clusterd', () =>
     await started;
     await expectWhole();
   });
+});
+
+it("a core log's first resync waits until the other node's clusterd says that it has no table", async () => {
+  for (const node of [first, second]) await node.ctl('down m');
+  const table = mirrorTable({
+    lengthSectors: 8192,
+    log: { kind: 'userspace', uuid: 'core', type: 'clustered-core', args: [1024] },
+    legs: ['/dev/mapper/a', '/dev/mapper/c'],
+    features: ['handle_errors'],
+  });
+  await second.singled.process.kill('SIGSTOP');
+  await first.machine.run('dmsetup create core', { input: table, timeoutMs: SLOW.timeout });
+  await expect.poll(() => JSON.stringify(first.singled.lines()), SLOW).toContain(`wait, because ${SILENT}`);
+  expect((await first.singled.status()).logs).toMatchObject([{ inSyncCount: 0 }]);
+  await second.singled.process.kill('SIGCONT');
+  await first.machine.waitInSync('core');
 });

@@ -82,6 +82,8 @@ export class Participation {
   #ackRequestNumber = 0;
   #uncommittedSinceMs = -1;
   #waitsSinceMs = -1;
+  /** The daemon has put off the founding of a core log. */
+  #isFoundingDue = false;
   /** Requests that wait for quorum and nothing else. */
   readonly #stalled: Waiter[] = [];
   /** SET_REGION_SYNC 0 requests whose messages are on their way. */
@@ -267,6 +269,7 @@ export class Participation {
 
   /** Call it inside {@link during}. */
   tickMember(member: Member): void {
+    if (this.#isFoundingDue && member.phase === 'founding') this.#found();
     this.#tickMissingNodes(member);
     this.#tickAckRequest(member);
   }
@@ -349,10 +352,12 @@ export class Participation {
   // Listener of the member
 
   #found(): void {
-    const { image, member, parameters } = this.#core;
+    const { image, member, parameters, controls } = this.#core;
     // After a reconnect or a halt `nosync` does not count: the kernel may have written any region since.
     const wasUsed = this.#lifecycle.hasReconnected || this.#lifecycle.mirrorState === 'suspended';
     if (image !== null) return image.found(this.#effects as ClusterEffects, wasUsed);
+    this.#isFoundingDue = !controls.mayFoundCore();
+    if (this.#isFoundingDue) return;
     const inSync = new RegionBitmap(parameters.regionCount, { searchOnes: false });
     inSync.fill(parameters.syncMode === 'nosync' && !wasUsed);
     member?.found(inSync);

@@ -16,6 +16,8 @@ export class ReplicaControls {
   onRing: (lost: readonly number[], hasWriterStayed?: boolean) => void = () => {};
   /** Called when the group refuses this node. Must not call the replica. */
   onRefused: () => void = () => {};
+  /** Whether this node may begin a core log now. After a no it asks again at each tick. Must not call the replica. */
+  mayFoundCore: () => boolean = () => true;
   /** While there is a reason here, this node's kernel gets no region to recover. */
   readonly recoveryHolds = new Set<string>();
   /** Requests for work, and about regions that are out of sync, are left unanswered for a hold that ends in a moment. */

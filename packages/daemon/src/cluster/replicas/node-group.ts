@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { POLL_MS, parseJson } from '@dmlog/base';
-import type { JoinGroup } from '@dmlog/cluster';
+import type { GroupMember, JoinGroup } from '@dmlog/cluster';
 import type { LiveDevice } from '@dmlog/device-mapper';
 import * as z from 'zod';
 import { Membership } from './membership.js';
@@ -27,20 +27,29 @@ export interface Inquiry {
   readonly unused: ReadonlySet<number>;
   /** Those of {@link unused} that have no suspended table either. */
   readonly gone: ReadonlySet<number>;
+  /** The nodes whose daemons have received the question. Null: it has not come back from the group yet. */
+  readonly reached: ReadonlySet<number> | null;
   /** The question may be lost, so repeat it. False: `nodeIds` is empty. */
   ask(nodeIds: readonly number[]): boolean;
   close(): void;
+}
+
+interface Answers {
+  readonly unused: Set<number>;
+  readonly gone: Set<number>;
+  reached: Set<number> | null;
 }
 
 /** The group of all daemons, with or without mirrors. Members of a log ask there whether a node uses it. */
 export class NodeGroup {
   readonly #init: NodeGroupInit;
   /** By the id of an open inquiry. */
-  readonly #answers = new Map<string, { unused: Set<number>; gone: Set<number> }>();
+  readonly #answers = new Map<string, Answers>();
   /** Ids of the questions whose answer is being looked up. */
   readonly #answering = new Set<string>();
   #membership: Membership | null = null;
   #nodeId: number | null = null;
+  #members: readonly GroupMember[] = [];
   #isClosed = false;
 
   constructor(init: NodeGroupInit) {
@@ -50,16 +59,15 @@ export class NodeGroup {
 
   inquire(uuid: string): Inquiry {
     const id = randomBytes(8).toString('hex');
-    const answers = { unused: new Set<number>(), gone: new Set<number>() };
+    const answers: Answers = { unused: new Set(), gone: new Set(), reached: null };
     this.#answers.set(id, answers);
-    return {
-      ...answers,
-      ask: (nodeIds) => {
+    return Object.assign(answers, {
+      ask: (nodeIds: readonly number[]) => {
         if (nodeIds.length > 0) this.#send({ id, uuid, nodeIds: [...nodeIds] });
         return nodeIds.length > 0;
       },
       close: () => void this.#answers.delete(id),
-    };
+    });
   }
 
   close(): void {
@@ -74,7 +82,9 @@ export class NodeGroup {
       joined: ({ nodeId }) => {
         this.#nodeId = nodeId;
       },
-      confchg: () => {},
+      confchg: (members) => {
+        this.#members = members;
+      },
       ring: () => {},
       deliver: ({ nodeId }, bytes) =>
         this.#receive(nodeId, parseJson(Message, Buffer.from(bytes).toString())),
@@ -87,10 +97,13 @@ export class NodeGroup {
 
   #receive(sender: number, message: Message | null): void {
     if (message === null) return;
+    const answers = this.#answers.get(message.id);
     if ('isUnused' in message) {
-      const answers = this.#answers.get(message.id);
       answers?.unused.add(sender);
       if (message.isGone) answers?.gone.add(sender);
+    } else if (answers !== undefined) {
+      answers.reached ??= new Set();
+      for (const { nodeId } of this.#members) answers.reached.add(nodeId);
     } else if (message.nodeIds.includes(this.#nodeId ?? 0)) void this.#answer(message.id, message.uuid);
   }
 

@@ -50,7 +50,7 @@ export class ReplicaHost {
   readonly connection: GroupConnection;
   /** Null: fencing is off. */
   readonly fence: FenceGate | null;
-  /** Null without failover. */
+  /** Null without the node group. */
   readonly kernels: UnknownKernels | null = null;
   /** Null: the legs are left to the operator. */
   readonly coordinator: LegCoordinator | null;
@@ -143,7 +143,7 @@ export class ReplicaHost {
     this.#departed =
       parts.nodeGroup && new DepartedNodes({ host: this, group: parts.nodeGroup, logger: parts.logger });
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
-    if (image !== null && parts.nodeGroup !== null)
+    if (parts.nodeGroup !== null)
       this.kernels = new UnknownKernels({
         host: this,
         group: parts.nodeGroup,

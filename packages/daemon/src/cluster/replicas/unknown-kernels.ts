@@ -1,4 +1,5 @@
 import { POLL_MS, parseJson, waitUntil } from '@dmlog/base';
+import type { RingId } from '@dmlog/cluster';
 import { Presence, readUpNodes, Topic } from '@dmlog/cluster/internal';
 import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
@@ -38,11 +39,14 @@ export class UnknownKernels {
   #inquiry: Inquiry | null = null;
   #isInUse = false;
   #revision = -1;
+  /** For a core log: the ring whose nodes this founder has asked. */
+  #asked: { readonly member: object; readonly ring: RingId; isDone: boolean } | null = null;
 
   constructor(init: UnknownKernelsInit) {
     const { image, controls } = init.host.replica;
     this.#init = init;
-    if (image !== null) image.upNodes.canBeAsked = (nodeId) => controls.notes.has(Topic.KERNELS, nodeId);
+    if (image === null) controls.mayFoundCore = () => this.#hasAskedRing();
+    else image.upNodes.canBeAsked = (nodeId) => controls.notes.has(Topic.KERNELS, nodeId);
     this.#await(parseJson(NodeIds, init.kept?.read()) ?? []);
     this.#publish();
   }
@@ -90,7 +94,37 @@ export class UnknownKernels {
   close(isGone: boolean): void {
     this.#inquiry?.close();
     this.#inquiry = null;
+    this.#asked = null;
     if (isGone) this.#init.kept?.write(null);
+  }
+
+  /** A core log lists no nodes. So its founder asks all daemons of the ring, and begins by awaiting the silent ones. */
+  #hasAskedRing(): boolean {
+    const { host, group } = this.#init;
+    const { member } = host.replica;
+    if (member === null) return false;
+    if (this.#asked?.member === member && this.#asked.ring === member.ring) return this.#asked.isDone;
+    const asked = { member, ring: member.ring, isDone: false };
+    this.#asked = asked;
+    const inquiry = group.inquire(host.uuid);
+    const unknown = (): number[] =>
+      this.#unknownOf([...(inquiry.reached ?? member.ringNodes)]).filter((id) => !inquiry.unused.has(id));
+    const silent = (): number[] => unknown().filter((nodeId) => !member.hasHello(nodeId));
+    const finish = (): void => {
+      inquiry.close();
+      if (this.#asked !== asked) return;
+      asked.isDone = true;
+      // This node may become the founder again.
+      if (member.phase !== 'founding') this.#asked = null;
+      const inUse = unknown().filter((nodeId) => this.#noteOf(nodeId)?.isInUse === true);
+      this.#await([...this.awaited, ...silent(), ...inUse]);
+    };
+    if (silent().length === 0) finish();
+    else
+      void waitUntil(() => this.#asked !== asked || !inquiry.ask(silent()), ANSWER_MS_MAX, POLL_MS.probe)
+        .then(finish)
+        .then(() => host.wake());
+    return asked.isDone;
   }
 
   /** Nodes outside the ring are left to fencing. */
