@@ -5,8 +5,8 @@ import { useLab } from './support.js';
 
 /**
  * A leg with a volatile cache takes a write, fails the flush that should have made it last, loses it, and
- * works again. The kernel has the failure for as long as nothing else is written; then its letters say that
- * all is well.
+ * works again. Without `handle_errors` the kernel has the failure only until the next write; then its letters say
+ * that all is well.
  */
 const lab = useLab();
 const SECTORS = 32_768;
@@ -111,7 +111,7 @@ async function play(
     if (writes) await machine.run(`dd if=/dev/zero of=/dev/mapper/${name} bs=4096 count=1 oflag=direct`);
     if (then !== 'writes, with no flush due') await singled.set({ lazyClearMs: 200 });
     await expect.poll(seen, POLL).toMatchObject({ needsTable: 'lost-writes', dirtyCount: writes ? 2 : 1 });
-    expect((await machine.dmStatus(name)).legHealth).toBe(writes ? 'AA' : 'AD');
+    expect((await machine.dmStatus(name)).legHealth).toBe(writes && name === 'plain' ? 'AA' : 'AD');
     await exchange(machine, name, table([]));
     await fsync.exited;
   }

@@ -43,6 +43,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
           PROMPT_EVENTS,
           UNREPORTED_RESUMES,
           UNREAD_LETTERS,
+          UNMANAGED_EVENTS,
           mutation ?? [],
           mutation?.given ?? [],
         ].flat(),
@@ -129,6 +130,25 @@ const UNREAD_LETTERS: Mutation = {
   find: 'const mayBeLate = ',
   replace: `const mayBeLate = require(${JSON.stringify(join(HERE, 'src/excuses.ts'))}).playsSeries(88) && `,
 };
+
+/**
+ * Worlds without a system have no sysfs, so the daemon gets the events by the log's uuid. Polls would change the course
+ * of the named seeds of earlier series.
+ */
+const UNMANAGED_EVENTS: readonly Mutation[] = [
+  {
+    name: 'unmanaged events',
+    file: 'packages/daemon/src/local-failover/served-legs.ts',
+    find: '!this.#isLvms);',
+    replace: `(this.labelled !== undefined || this.hasDirectReads || require(${JSON.stringify(join(HERE, 'src/excuses.ts'))}).playsSeries(166)));`,
+  },
+  {
+    name: 'unmanaged events',
+    file: 'packages/daemon/src/local-failover/leg-status-watch.ts',
+    find: '() => findEvents(mirror.uuid, below)',
+    replace: `() => require(${JSON.stringify(join(HERE, 'src/virtual-time.ts'))}).currentOwner()?.findEvents?.(mirror.uuid) ?? findEvents(mirror.uuid, below)`,
+  },
+];
 
 function standIns(): Plugin {
   return {

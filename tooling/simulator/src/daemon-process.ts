@@ -1,7 +1,7 @@
 import type { GroupMember, SimulatedMember } from '@dmlog/cluster';
 import { emptyStats, type FrameHandler, SLOT_BYTES, type Transport } from '@dmlog/connector';
 import { type RunningDaemon, type ServeParts, type ServeStart, serve } from '@dmlog/daemon';
-import { type PreviousDaemon, RuntimeState, type Served } from '@dmlog/daemon/internal';
+import { type MapperDevice, type PreviousDaemon, RuntimeState, type Served } from '@dmlog/daemon/internal';
 import type { DirtyLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
@@ -368,6 +368,12 @@ export class DaemonProcess implements SystemUser {
   get system(): System | null {
     const { storage } = this.#ground;
     return 'system' in storage ? storage.system : null;
+  }
+
+  /** The bundle calls it in the place of the daemon's function. Undefined: the system has the mirror's events. */
+  findEvents(uuid: string): Promise<() => Promise<MapperDevice>> | undefined {
+    const read = this.#ground.eventsOf?.(this, uuid);
+    return read && Promise.resolve(read);
   }
 
   dmsetup(args: readonly string[], input: string): Promise<string> {

@@ -1,6 +1,6 @@
 import type { SimulatedNetwork } from '@dmlog/cluster';
 import type { DaemonConfig, ServeParts } from '@dmlog/daemon';
-import type { OpenedStore } from '@dmlog/daemon/internal';
+import type { MapperDevice, OpenedStore } from '@dmlog/daemon/internal';
 import type { Coverage } from './coverage.js';
 import type { Random } from './random.js';
 import type { StoreIo } from './store-io.js';
@@ -37,6 +37,7 @@ export interface Ground {
   /** For a `storage` without sysfs. Absent: no fsync fails, so the daemon needs no counters. */
   readonly trafficOf?: (user: SystemUser) => ServeParts['legTraffic'];
   readonly lettersOf?: (user: SystemUser) => ServeParts['hidesFailedLeg'];
+  readonly eventsOf?: (user: SystemUser, uuid: string) => () => Promise<MapperDevice>;
   /** Asks the fence device about a node. Absent: fencing is off. */
   readonly askFence?: (nodeId: number, answer: (error: Error | null) => void) => void;
   /** All nodes of the cluster. Absent: a failed log device is left to the operator. */

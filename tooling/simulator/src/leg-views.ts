@@ -1,5 +1,5 @@
 import type { ServeParts } from '@dmlog/daemon';
-import type { OpenedStore } from '@dmlog/daemon/internal';
+import type { MapperDevice, OpenedStore } from '@dmlog/daemon/internal';
 import type { Device } from './device.js';
 import { BLOCKS, EMPTY, LEG_COUNT } from './legs.js';
 import { REGION_SECTORS } from './parameters.js';
@@ -94,6 +94,15 @@ export const hidesFailedLeg =
   (devices: readonly Device[], user: SystemUser): ServeParts['hidesFailedLeg'] =>
   (uuid) =>
     user.later(() => devices.some((one) => one.volume.parameters.uuid === uuid && showsHiddenFailure(one)));
+
+export function mirrorEvents(
+  devices: readonly Device[],
+  user: SystemUser,
+  uuid: string,
+): () => Promise<MapperDevice> {
+  const device = devices.find(({ volume }) => volume.parameters.uuid === uuid) as Device;
+  return () => user.later(() => ({ name: device.name, events: device.kernel.events }));
+}
 
 /** The legs of a mirror count their writes together, under the uuid of its log. */
 export function legTraffic(devices: readonly Device[], user: SystemUser): ServeParts['legTraffic'] {

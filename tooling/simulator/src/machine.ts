@@ -6,7 +6,7 @@ import type { Ground } from './ground.js';
 import type { Kernel } from './kernel/kernel.js';
 import { bootKernel, type KernelShared } from './kernel/shared.js';
 import type { Thread } from './kernel/thread.js';
-import { hidesFailedLeg, legTraffic } from './leg-views.js';
+import { hidesFailedLeg, legTraffic, mirrorEvents } from './leg-views.js';
 import { openStore } from './log-store.js';
 import { memoryFiles } from './memory-fs.js';
 import { describeRequest } from './text.js';
@@ -304,6 +304,7 @@ export class Machine {
       ...(parameters.disks?.flushRate && this.devices.some(({ volume }) => !volume.parameters.handlesErrors)
         ? { lettersOf: (user) => hidesFailedLeg(this.devices, user) }
         : {}),
+      eventsOf: (user, uuid) => mirrorEvents(this.devices, user, uuid),
       random: around.random,
       coverage: around.coverage,
       bootId: this.#bootId,

@@ -743,4 +743,8 @@ export const STORY_SEEDS = [
   16_600_000_412,
   // The state is lost between the kernel's copy and its report, while a leg is due to lose its cache.
   16_700_001_737,
+  // Without failover, a leg fails an fsync during a resync. Then the log device fails, and the table is resumed.
+  16_700_000_507,
+  // A core log is founded beside a node that has lost its state, and whose write is still under way.
+  16_702_000_093,
 ];

@@ -90,6 +90,7 @@ export class ServedLegs implements WatchedMirror {
   readonly #isFoundAgain: boolean;
   #learning: Promise<void> | null = null;
   #hasLearnt = false;
+  #isLvms = false;
   /** Called when the write of the legs' record has ended. */
   readonly #onRecorded: ((isRecorded: boolean) => void)[] = [];
 
@@ -281,7 +282,8 @@ export class ServedLegs implements WatchedMirror {
   recordOwner({ uuid }: MapperDevice): void {
     const { recorded } = this;
     const lacksLeg = this.isLive && recorded !== null && missingLegs(recorded).length > 0;
-    if (isLvmUuid(uuid) && !lacksLeg) this.failover = null;
+    this.#isLvms = isLvmUuid(uuid);
+    if (this.#isLvms && !lacksLeg) this.failover = null;
   }
 
   withholdResync(): void {
@@ -374,15 +376,11 @@ export class ServedLegs implements WatchedMirror {
   }
 
   /**
-   * Whether sync counts and answers are guarded. Like the failover, direct reads and labels need the kernel
-   * to remember each failure. Otherwise it would write one leg alone.
+   * Whether sync counts and answers are guarded, so that the kernel remembers each failure. Otherwise it would write
+   * one leg alone, and its status would not name the failed leg.
    */
   get #isWatched(): boolean {
-    return (
-      this.failover !== null ||
-      this.labelled !== undefined ||
-      (this.#disk !== null && this.#disk.parameters.directReads === true)
-    );
+    return this.failover !== null || (this.#disk !== null && !this.#isLvms);
   }
 
   /** The log has served a request; its answer may have to wait. */
