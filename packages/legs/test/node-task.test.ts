@@ -111,6 +111,11 @@ describe('a starting node', () => {
     ['waits for the drop of a failed leg', { peer: failed }, null],
     ['is told of a failed leg that cannot be dropped', { peer: failed, directive: LASTING }, 'admit less a'],
     ['waits while a drop is put off', { directive: { obstacle: { why: '', isLasting: false } } }, null],
+    [
+      'takes part in a change of legs beside a leg that cannot be dropped',
+      { peer: failed, directive: { ...HALT, ...LASTING } },
+      'report-suspended',
+    ],
     ['counts as suspended in a halt', { peer: failed, directive: HALT }, 'report-suspended'],
     [
       'tests the survivors too',

@@ -747,4 +747,6 @@ export const STORY_SEEDS = [
   16_700_000_507,
   // A core log is founded beside a node that has lost its state, and whose write is still under way.
   16_702_000_093,
+  // All legs have failed. Two nodes keep starting the mirror while the operator replaces the dead one.
+  16_803_079_191,
 ];

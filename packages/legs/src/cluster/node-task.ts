@@ -110,9 +110,8 @@ function nextInResume(
   // The writer may know of a failure that was reported before this node joined.
   const isChangeDue = isUnchecked || toDrop.length > 0 || obstacle?.isLasting === false;
   if (node.followed !== null || !isChangeDue) return { kind: 'admit', toDrop: [] };
-  // A failed leg may work for a new mirror, and lack data.
-  if (obstacle?.isLasting === true && !isUnchecked) return { kind: 'admit', toDrop };
-  if (halt === null) return null;
+  // A failed leg may work for a new mirror, and lack data. An operator's change of legs may end that obstacle.
+  if (halt === null) return obstacle?.isLasting === true && !isUnchecked ? { kind: 'admit', toDrop } : null;
   // This node may be the only one left to test the legs.
   return report.suspended === halt.id
     ? nextInHalt(node, halt.id)
