@@ -49,7 +49,12 @@ export function legViews(
     hidesFailures: () => !volume.parameters.handlesErrors,
     survey: () =>
       soon(() =>
-        legs.identities.map((identity, leg) => ({ deviceNumber: `8:${leg}`, offsetSectors: 0, identity })),
+        legs.identities.map((identity, leg) => ({
+          deviceNumber: `8:${leg}`,
+          offsetSectors: 0,
+          identity,
+          holdsWrites: volume.parameters.handlesErrors,
+        })),
       ),
     open: () =>
       soon(() =>

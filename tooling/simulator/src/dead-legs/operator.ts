@@ -364,7 +364,8 @@ export class LegOperator {
       const saved = host.distrustsLog ? host.savedLegs : null;
       const known =
         saved && ({ ...image, ...saved, legs: saved.devices.map(({ identity }) => identity) } as ImageRecord);
-      await act({ legs, record: known ?? image, isLogOutdated: saved !== null, boot: currentBoot() });
+      const facts = { record: known ?? image, stateFile: host.savedLegs, isLogOutdated: saved !== null };
+      await act({ legs, ...facts, boot: currentBoot() });
     };
     const failed = (error: unknown): void =>
       error instanceof DmsetupError ? story?.(`the operator's command fails: ${error.message}`) : fail(error);

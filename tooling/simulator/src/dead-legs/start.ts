@@ -3,7 +3,7 @@
 import type { NamedLeg } from '@dmlog/block-device/internal';
 import { chooseLegs, recordWithout } from '@dmlog/legs';
 import { withStaleSecond } from '@dmlog/legs/internal';
-import { type ImageRecord, writeImageRecord } from '@dmlog/log';
+import { type ImageRecord, type RecordedLegs, writeImageRecord } from '@dmlog/log';
 import { isComplete, orderLegs } from '@dmlog/log/internal';
 import { excuse } from '../excuses.js';
 import type { Disk, DiskPath } from './disk.js';
@@ -15,6 +15,8 @@ export interface Survey {
   readonly boot: string;
   /** Of the log device, with the legs of the state file if that device is outdated. */
   readonly record: ImageRecord | null;
+  /** The daemon follows it even where {@link record} is null. */
+  readonly stateFile: RecordedLegs | null;
   readonly isLogOutdated: boolean;
   /** The declared legs that are there, in the declared order. */
   readonly legs: readonly (NamedLeg & { readonly path: DiskPath })[];
@@ -46,7 +48,10 @@ export function prepareStart(site: Site, survey: Survey): Start {
   // While the kernel copies only the first leg is complete. If that has died, the operator has to overrule the record.
   const isDead = ({ name }: { name: string }): boolean =>
     disks.some((disk) => disk.name === name && disk.state === 'dead');
-  if (!parameters.handlesErrors && record?.devices.filter(isComplete).every(isDead) === true) {
+  if (
+    !parameters.handlesErrors &&
+    (record ?? survey.stateFile)?.devices.filter(isComplete).every(isDead) === true
+  ) {
     const first = legs.find(({ path }) => ledger.isPastLimit || ledger.hasAllData(path.disk as Disk));
     ledger.copyAll();
     return { legs: first ? [first, ...legs.filter((leg) => leg !== first)] : [], copiesAll: true };
