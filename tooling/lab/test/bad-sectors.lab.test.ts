@@ -3,14 +3,14 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
 import { POLL } from './direct-rig.js';
-import { type Leg, Rig } from './legs-rig.js';
+import { type Leg, Rig, writeBlock } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** A program's read meets a bad sector in a mirror without direct reads. Each test builds on the last. */
 const lab = useLab({ isSequence: true });
 
 const MIB = 2 ** 20;
-const disks = { a: disk('8M'), b: disk('8M'), c: disk('1M'), log: disk('1M') };
+const disks = { a: disk('8M'), b: disk('8M'), c: disk('8M'), log: disk('1M') };
 let rig: Rig;
 
 const logOf = async () =>
@@ -75,4 +75,25 @@ it('rewrites a sector under a core log, without a reload', async () => {
   await hasRepair('a', { isRunning: false, repairedSectors: 8 });
   expect([await rig.canRead('a'), legsEqual(disks.a, disks.b)]).toEqual([true, true]);
   expect(await logOf()).toMatchObject({ luid: before?.luid, inSyncCount: before?.regionCount });
+});
+
+it('keeps two legs of a core log complete while a third leaves and returns', async () => {
+  await rig.machine.run('dmsetup remove --retry m');
+  await rig.plug('c');
+  await rig.ctl('mirror create m --leg /dev/mapper/a /dev/mapper/b /dev/mapper/c --force');
+  await rig.ctl('wait m');
+  await expect
+    .poll(async () => (await logOf())?.legs?.map(({ state }) => state), POLL)
+    .toEqual(Array(3).fill('complete'));
+  await rig.spoil('a', 11_000);
+  await rig.kill('c');
+  await rig.machine.run(writeBlock());
+  await rig.becomes('a b in sync');
+  // A copy would have met that sector.
+  expect([await rig.canRead('a'), (await logOf())?.lostBlocks]).toEqual([false, undefined]);
+
+  await rig.heal('c');
+  await rig.becomes('a c b in sync');
+  expect([await rig.canRead('a'), (await logOf())?.lostBlocks]).toEqual([true, undefined]);
+  expect([legsEqual(disks.a, disks.b), legsEqual(disks.a, disks.c)]).toEqual([true, true]);
 });

@@ -749,4 +749,6 @@ export const STORY_SEEDS = [
   16_702_000_093,
   // All legs have failed. Two nodes keep starting the mirror while the operator replaces the dead one.
   16_803_079_191,
+  // The first of three legs has a bad sector when another dies, and the log is in memory.
+  16_801_573_857,
 ];

@@ -15,7 +15,7 @@ import { type WriteCounters, writeCountersOf } from '../devices/earlier-writes.j
 import type { MapperDevice } from '../devices/mapper-control.js';
 import type { LabelledLegs, Legs } from '../devices/opened-store.js';
 import type { LateAnswers, Served } from '../requests/served.js';
-import { hasLeftEqual } from './equal-legs.js';
+import { hasLeftEqual, keptSources } from './equal-legs.js';
 import { FailedLegs } from './failed-legs.js';
 import { HeldFailures, hasOneComplete } from './held-failures.js';
 import { LeavingLeg } from './leaving-leg.js';
@@ -60,6 +60,8 @@ export interface ServedLegsInit extends LateAnswers {
   readonly survivorProbe?: SurvivorProbe | undefined;
   /** See `LeavingLegInit`. */
   readonly commandEnded?: (() => Promise<void>) | undefined;
+  /** Has the daemon rebuild the other legs from the legs at these places. False: the kernel copies. */
+  readonly rebuildFrom?: (sources: readonly number[]) => boolean;
   /** Runs a step of the log, and performs its effects. */
   readonly step: <Result>(change: (effects: Effects) => Result) => Result;
 }
@@ -269,10 +271,18 @@ export class ServedLegs implements WatchedMirror {
     return this.#init.standby?.isDropped === true;
   }
 
-  inheritSync(subject: ImageSubject): void {
-    const previous = this.#init.previous();
-    const hasLostLog = previous?.device != null && previous.failedLog !== undefined;
-    if (hasLostLog && hasLeftEqual(previous, this.#init.log.parameters, subject)) this.#core?.setAllInSync();
+  /** See `WatchedMirror.inherit`. */
+  inherit(subject: ImageSubject, start: SyncMode): readonly number[] {
+    const { log, previous: findPrevious, rebuildFrom } = this.#init;
+    const previous = findPrevious();
+    if (previous === null || start === 'nosync' || log.summary().needsTable != null) return [];
+    const hasLostLog = previous.device !== null && previous.failedLog !== undefined;
+    const sources = keptSources(previous, log.parameters, subject);
+    if (sources.length > 0 && sources.length !== subject.devices?.length)
+      return subject.hidesFailures !== true && rebuildFrom?.(sources) === true ? sources : [];
+    const areEqual = sources.length > 0 || (hasLostLog && hasLeftEqual(previous, log.parameters, subject));
+    if (areEqual && start === 'default') this.#core?.setAllInSync();
+    return [];
   }
 
   /**

@@ -131,10 +131,10 @@ export class TableStarts {
       const subject = { ...subjectOf(found.legs, before), recordsResync };
       memory.identify(mirrorNameOf(found.name), subject.devices);
       const { saved } = memory;
-      if (start === 'default') mirror.inheritSync?.(subject);
+      const sources = (start && mirror.inherit?.(subject, start)) ?? [];
       const plan = planStart(
         start === 'sync' || saved?.stamp !== undefined ? null : saved,
-        subject,
+        { ...subject, sources },
         isWhole || (start !== null && mirror.isInSync),
       );
       if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withholdResync?.();

@@ -1,5 +1,5 @@
 import { missingLegs } from '@dmlog/legs/internal';
-import type { RecordedLegs } from '@dmlog/log';
+import type { RecordedLegs, SyncMode } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import type { MemoryLegs } from './memory-legs.js';
@@ -54,10 +54,11 @@ export interface WatchedMirror {
   readonly failures: MirrorFailures;
   readonly facts: TableFacts;
   /**
-   * During the first RESUME of a core log: puts all regions in sync, if the previous table has lost its log device and
-   * left these legs equal. A `nosync` in the table would be believed even if a leg failed after the load.
+   * During the first RESUME of a core log: puts all regions in sync, if the previous table has left these legs equal
+   * at the loss of its log device or of a leg. A `nosync` in the table would be believed even if a leg failed after the
+   * load. In a rebuild it returns the places of the legs that stay complete.
    */
-  inheritSync?(subject: ImageSubject): void;
+  inherit?(subject: ImageSubject, start: SyncMode): readonly number[];
   /** Makes a core log hand out no resync work. */
   withholdResync?(): void;
   /**

@@ -143,6 +143,7 @@ export class ServedLog implements Served, IoTable {
       previous: () => this.#previous(),
       hasWaitingTable: () => this.#otherTables().some(({ log }) => log.state === 'constructed'),
       hasNextTable: () => this.#otherTables().some(({ log }) => log.state !== 'suspended'),
+      rebuildFrom: (sources) => this.#resync?.rebuildFrom(sources) === true,
       failedCopies: () => this.copier?.failedLegs ?? [],
       checkHotWrites: () => this.hot && init.checkHotWrites?.(),
       writeCounters: this.legs?.writeCounters?.bind(this.legs),
@@ -672,8 +673,8 @@ function interruptedFlushOf(disk: DiskLog, uuid: string): InterruptedFlush {
   return new InterruptedFlush({ uuid, parameters: disk.parameters, kept: disk, regions });
 }
 
-/** Whether the kernel acknowledges a write that one leg failed, as far as is known. Never rejects. */
+/** Whether the kernel may acknowledge a write that one leg failed. Never rejects. */
 async function acknowledgesFailed(legs: Legs, uuid: string): Promise<boolean> {
   const found = await legs.survey?.(uuid).catch(() => null);
-  return found?.some(({ holdsWrites }) => holdsWrites === false) ?? false;
+  return found === null || found?.some(({ holdsWrites }) => holdsWrites === false) === true;
 }

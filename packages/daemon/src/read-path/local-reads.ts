@@ -1,6 +1,6 @@
 import { type LegPlace, openLegs, type Range } from '@dmlog/block-device/internal';
 import { staleInTable } from '@dmlog/legs/internal';
-import { type DirtyLog, DiskLog, type RecordedLegs } from '@dmlog/log';
+import { CoreLog, type DirtyLog, DiskLog, type RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type {
@@ -44,7 +44,7 @@ export class LocalReads implements DirectReads, RepairableLegs {
   get #mayHaveUncopiedWrites(): boolean {
     const { facts, isInSync } = this.#mirror;
     const log = this.#log;
-    if (!(log instanceof DiskLog) || log.hasLostState || facts.hasWrongFirst || isInSync) return false;
+    if (!(log instanceof CoreLog) || log.hasLostState || facts.hasWrongFirst || isInSync) return false;
     return this.#copier?.hasAnsweredEarly === true || this.#copier?.rebuildsFromSeveral === true;
   }
 

@@ -152,6 +152,13 @@ export class LocalResync {
     return 'now';
   }
 
+  /** For a core log, before its first RESUME is answered. False: the daemon does not copy, or has begun to. */
+  rebuildFrom(sources: readonly number[]): boolean {
+    const isPlanned = this.copier.sourceCount > 0 && this.#log.inSyncCount === 0;
+    if (isPlanned) this.copier.plan({ mode: ResyncMode.REBUILD, legs: sources });
+    return isPlanned;
+  }
+
   /**
    * The runtime state may have been lost between the record of a failed first leg and its drop. The table then goes
    * on as it would have, and the subject has sources in place of its doubt. Never rejects.

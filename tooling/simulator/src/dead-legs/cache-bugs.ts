@@ -136,4 +136,11 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'labels',
     seed: 7_120_081,
   },
+  {
+    ...change('daemon/src/local-failover/equal-legs.ts', 'isComplete(leg) &&', ''),
+    name: 'take the stale legs of the previous core log for sources',
+    seed: 1_000_237,
+    on: 'dead legs',
+    needs: ({ kind, legCount }) => kind === 'core' && legCount > 2,
+  },
 ];
