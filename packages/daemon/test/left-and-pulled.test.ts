@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs';
 import { currentBoot, subjectOf, surveyLegs } from '@dmlog/block-device/internal';
+import { withLogOn } from '@dmlog/device-mapper/internal';
 import { planStart } from '@dmlog/legs/internal';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
@@ -60,6 +61,7 @@ describe('after a daemon has ended in the middle of an exchange', () => {
 
   it.each([
     ['a table with other legs is cleared', otherLegs, false, ['clear m']],
+    ['a table without the log device is cleared', withLogOn(otherLegs, null), false, ['clear m']],
     ['a longer table stays', longer, false, []],
     ['a longer table is cleared if writes wait', longer, true, ['clear m']],
   ])('%s', async (_, waiting, isUrgent, did) => {

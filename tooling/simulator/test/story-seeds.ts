@@ -751,4 +751,6 @@ export const STORY_SEEDS = [
   16_803_079_191,
   // The first of three legs has a bad sector when another dies, and the log is in memory.
   16_801_573_857,
+  // A dead daemon's load of a core log ends after the next daemon has taken the log device back.
+  17_013_522_655,
 ];

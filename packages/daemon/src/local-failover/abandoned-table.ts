@@ -7,6 +7,10 @@ const ABANDONED_MS = 2000;
 const withoutLegs = (lines: readonly string[]): string =>
   lines.map((line) => withLegs(line, [], false)).join('\n');
 
+/** The daemon changes only the legs of a table, and gives up its log device. */
+const mayBeDaemons = (lines: readonly string[], device: LiveDevice, uuid: string): boolean =>
+  [device, withLogInMemory(device, uuid)].some((own) => withoutLegs(own.lines) === withoutLegs(lines));
+
 const inactiveLines = async (run: Dmsetup, device: LiveDevice | null): Promise<string[]> =>
   device?.state === 'waiting' ? parseLines(await run(['table', '--inactive', device.name])) : [];
 
@@ -18,7 +22,7 @@ export async function clearTableWithoutLog(run: Dmsetup, uuid: string): Promise<
   const device = await deviceOf(run, uuid);
   const lines = await inactiveLines(run, device);
   if (device === null || withoutLegs(lines) === withoutLegs(device.lines)) return false;
-  if (withoutLegs(lines) !== withoutLegs(withLogInMemory(device, uuid).lines)) return false;
+  if (!mayBeDaemons(lines, device, uuid)) return false;
   await run(['clear', device.name]);
   return true;
 }
@@ -39,16 +43,12 @@ export class AbandonedTable {
 
   /**
    * Reads the mirror's device, and clears an abandoned table. If `isUrgent`, writes wait, so any such table
-   * is cleared. Otherwise a table that changes more than the legs stays, because it is an operator's.
+   * is cleared. Otherwise a table that no daemon would load stays, because it is an operator's.
    */
   async deviceOf(run: Dmsetup, uuid: string, isUrgent: boolean): Promise<LiveDevice | null> {
     const device = await deviceOf(run, uuid);
     const lines = await inactiveLines(run, device);
-    if (
-      device === null ||
-      lines.length === 0 ||
-      !(isUrgent || withoutLegs(lines) === withoutLegs(device.lines))
-    ) {
+    if (device === null || lines.length === 0 || !(isUrgent || mayBeDaemons(lines, device, uuid))) {
       this.isRuledOut = device?.state !== 'busy';
       this.#seen = null;
       return device;
