@@ -75,8 +75,9 @@ export class BadSectors {
     return hosts[0]?.mapper.table?.paths.every(({ disk }) => disk !== this.#unreadable) === true;
   }
 
-  /** Says that some are there, or is null. */
+  /** Says that some are there, or is null. The drop of a disk that had no readable sector may end late. */
   get left(): string | null {
+    if (this.#isDropped) return null;
     const disk = this.#site.disks.find(({ bad }) => bad.size > 0);
     return disk === undefined ? null : `${disk.name} keeps a bad sector`;
   }

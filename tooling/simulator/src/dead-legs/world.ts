@@ -323,10 +323,10 @@ export class LegWorld implements FaultSite {
       if (round > GOAL_STEPS_MAX * (this.#links === null ? length : length + LOST_REQUEST_GOALS))
         throw new SimulationFailure('I3', left() as string);
       this.random.begin(++this.stepNumber);
-      if (withOperator && round % (OPERATOR_STEPS * length) === 0) {
+      if (round % (OPERATOR_STEPS * length) === 0) {
         // Their slow fence device could outlast the steps that are left.
         if (this.parameters.meetsFounders) this.#faults.fence();
-        await this.#help(this.random.pick(this.hosts));
+        if (withOperator) await this.#help(this.random.pick(this.hosts));
       }
       await this.#step();
     }
