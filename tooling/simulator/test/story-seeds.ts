@@ -753,4 +753,6 @@ export const STORY_SEEDS = [
   16_801_573_857,
   // A dead daemon's load of a core log ends after the next daemon has taken the log device back.
   17_013_522_655,
+  // The only member of a core log freezes with a write, and two new nodes begin another log.
+  17_002_371_651,
 ];

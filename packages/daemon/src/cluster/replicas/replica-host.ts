@@ -147,6 +147,7 @@ export class ReplicaHost {
       this.kernels = new UnknownKernels({
         host: this,
         group: parts.nodeGroup,
+        fence: this.fence,
         kept: sharedRecord(parts.state, init.uuid, 'kernels'),
         logger: parts.logger,
       });

@@ -4,7 +4,7 @@ import { Presence, readUpNodes, Topic } from '@dmlog/cluster/internal';
 import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
-import type { ReplicaHandle } from '../fencing/gate.js';
+import type { FenceGate, ReplicaHandle } from '../fencing/gate.js';
 import type { Inquiry, NodeGroup } from './node-group.js';
 
 const HOLD = 'unknown kernels';
@@ -19,6 +19,8 @@ const KernelNote = z.object({ isInUse: z.boolean(), awaited: NodeIds });
 interface UnknownKernelsInit {
   readonly host: Pick<ReplicaHandle, 'uuid' | 'replica' | 'wake'>;
   readonly group: NodeGroup;
+  /** Null: fencing is off. */
+  readonly fence: Pick<FenceGate, 'loseAbsentNodes'> | null;
   readonly kept: RuntimeRecord | null;
   readonly logger: Logger;
 }
@@ -98,9 +100,12 @@ export class UnknownKernels {
     if (isGone) this.#init.kept?.write(null);
   }
 
-  /** A core log lists no nodes. So its founder asks all daemons of the ring, and begins by awaiting the silent ones. */
+  /**
+   * A core log lists no nodes. So its founder asks all daemons of the ring, and begins by awaiting the silent ones.
+   * Nodes outside the ring count as lost.
+   */
   #hasAskedRing(): boolean {
-    const { host, group } = this.#init;
+    const { host, group, fence } = this.#init;
     const { member } = host.replica;
     if (member === null) return false;
     if (this.#asked?.member === member && this.#asked.ring === member.ring) return this.#asked.isDone;
@@ -119,9 +124,13 @@ export class UnknownKernels {
       const inUse = unknown().filter((nodeId) => this.#noteOf(nodeId)?.isInUse === true);
       this.#await([...this.awaited, ...silent(), ...inUse]);
     };
-    if (silent().length === 0) finish();
+    const isOver = (): boolean => this.#asked !== asked || !inquiry.ask(silent());
+    if (fence === null && silent().length === 0) finish();
     else
-      void waitUntil(() => this.#asked !== asked || !inquiry.ask(silent()), ANSWER_MS_MAX, POLL_MS.probe)
+      void Promise.all([
+        waitUntil(isOver, ANSWER_MS_MAX, POLL_MS.probe),
+        fence?.loseAbsentNodes(host.replica.parameters.syncMode !== 'nosync'),
+      ])
         .then(finish)
         .then(() => host.wake());
     return asked.isDone;
