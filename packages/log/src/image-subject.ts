@@ -261,7 +261,7 @@ export function legsOfTable(
     now = 1,
   }: ImageSubject,
   syncMode: SyncMode,
-  { isOld, isBelieved, isWhole }: ImageTrust,
+  { isBelieved, isWhole }: ImageTrust,
 ): RecordedLegs {
   const found =
     devices ??
@@ -273,8 +273,8 @@ export function legsOfTable(
     const wasStale = isBelieved && entry?.staleSince != null;
     if (recordsResync && i > 0 && !wasStale) return { ...leg, staleSince: now, isNew: true };
     if (isBelieved && entry !== null) return { ...leg, staleSince: entry.staleSince, isNew: entry.isNew };
-    // A trusted image without a record comes from an older daemon or the kernel's log: its legs are not new.
-    const isNew = i > 0 && syncMode !== 'nosync' && !(isBelieved && isOld && before === null);
+    // Also under a trusted image without a record: its first resync may not have ended.
+    const isNew = i > 0 && syncMode !== 'nosync';
     return { ...leg, staleSince: isNew ? now : null, isNew };
   });
   // Without a stand-in, an operator has removed the leg. A leg that was new is copied whole if it comes back.

@@ -38,6 +38,16 @@ it('forgets the legs that left first, so that the record has room for a new one'
   expect(after.devices.map(({ name }) => name).join('')).toBe('azbcdefgh');
 });
 
+it.each([
+  [false, [null, 7]],
+  [true, [null, null]],
+])('an image without a record shows a second leg complete only if it is all clean (%s)', (isWhole, stale) => {
+  const devices = [leg('a'), leg('b')];
+  const subject = { legs: devices.map(({ identity }) => identity), devices, doubt: null, now: 7 };
+  const after = legsOfTable(null, subject, 'default', { isOld: true, isBelieved: true, isWhole });
+  expect(after.devices.map(({ staleSince }) => staleSince)).toEqual(stale);
+});
+
 it('never calls a leg complete whose identity is a guess', () => {
   const devices = ['a', 'b', 'c'].map((identity, i) => ({
     ...{ identity, deviceNumber: `8:${i}`, sequence: null, offsetSectors: 0, name: '' },

@@ -755,4 +755,6 @@ export const STORY_SEEDS = [
   17_013_522_655,
   // The only member of a core log freezes with a write, and two new nodes begin another log.
   17_002_371_651,
+  // The log device fails at the first start. The first resync is half done when an image without a record is written.
+  17_104_007_377,
 ];
