@@ -93,6 +93,8 @@ export class ServedLegs implements WatchedMirror {
   #learning: Promise<void> | null = null;
   #hasLearnt = false;
   #isLvms = false;
+  /** Without failover: a leg has failed before any FLUSH did. */
+  #hasLostLeg = false;
   /** Called when the write of the legs' record has ended. */
   readonly #onRecorded: ((isRecorded: boolean) => void)[] = [];
 
@@ -363,6 +365,7 @@ export class ServedLegs implements WatchedMirror {
     const { failover } = this;
     if (failover === null || this.recorded === null) {
       if (this.#disk === null) this.lettersRead();
+      else this.#hasLostLeg ||= !this.#disk.hasFailedFlush;
       return false;
     }
     if (this.recorded.inTable > 1) this.#letters.expect();
@@ -424,12 +427,23 @@ export class ServedLegs implements WatchedMirror {
 
   /** See `SyncCountInit.policy`. */
   get #countPolicy(): 'as-is' | 'short' | 'checked' {
-    if (!this.#isWatched) return 'as-is';
+    if (!this.#isWatched || this.#hasOnlyLostLog) return 'as-is';
     // A full count would erase the letter of the stand-in. The kernel would then acknowledge a write or fsync that
     // its only leg has just failed.
     if (this.recorded?.inTable === 1 || this.#hasUnseenLetters) return 'short';
     // After a restart, a lone leg that has failed has taken the record with it.
     return this.labelled !== undefined && this.recorded === null ? 'short' : 'checked';
+  }
+
+  /**
+   * A failed FLUSH raises the same event as a leg, and only the failover would read the letters. From then on the
+   * worker of a table in sync asks for no count, so `dmsetup status` may have the true one.
+   */
+  get #hasOnlyLostLog(): boolean {
+    const isPlain = this.failover === null && this.labelled === undefined && !this.hasDirectReads;
+    return (
+      isPlain && this.#disk?.hasFailedFlush === true && this.syncCount.fullCounts > 0 && !this.#hasLostLeg
+    );
   }
 
   /** Whether a failure could change the record. */
