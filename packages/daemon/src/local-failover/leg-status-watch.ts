@@ -18,7 +18,7 @@ interface LegStatusWatchInit {
   readonly keepsLetters: boolean;
   /** The table was in use before this process, which has not read its letters. */
   readonly isInherited: boolean;
-  /** Without failover the letters are never read. */
+  /** Without failover the letters may never be read. */
   readonly hasFailover: () => boolean;
   /** See `DeviceIoInit`. */
   readonly checkHotWrites?: (() => Promise<void> | undefined) | undefined;

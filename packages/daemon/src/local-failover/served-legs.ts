@@ -21,6 +21,7 @@ import { HeldFailures, hasOneComplete } from './held-failures.js';
 import { LeavingLeg } from './leaving-leg.js';
 import type { LegFailover } from './leg-failover.js';
 import { LegStatusWatch } from './leg-status-watch.js';
+import { LetterReader } from './letter-reader.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
 import { SurvivorCheck, type SurvivorProbe } from './survivor-check.js';
@@ -60,6 +61,8 @@ export interface ServedLegsInit extends LateAnswers {
   readonly survivorProbe?: SurvivorProbe | undefined;
   /** See `LeavingLegInit`. */
   readonly commandEnded?: (() => Promise<void>) | undefined;
+  /** Null for a log in memory. */
+  readonly legs?: Pick<Legs, 'mirror'> | null;
   /** Has the daemon rebuild the other legs from the legs at these places. False: the kernel copies. */
   readonly rebuildFrom?: (sources: readonly number[]) => boolean;
   /** Runs a step of the log, and performs its effects. */
@@ -93,8 +96,9 @@ export class ServedLegs implements WatchedMirror {
   #learning: Promise<void> | null = null;
   #hasLearnt = false;
   #isLvms = false;
-  /** Without failover: a leg has failed before any FLUSH did. */
+  /** Without failover: the letters show a failed leg, or an event before any failed FLUSH may. */
   #hasLostLeg = false;
+  #reader: LetterReader | null = null;
   /** Called when the write of the legs' record has ended. */
   readonly #onRecorded: ((isRecorded: boolean) => void)[] = [];
 
@@ -365,13 +369,27 @@ export class ServedLegs implements WatchedMirror {
     const { failover } = this;
     if (failover === null || this.recorded === null) {
       if (this.#disk === null) this.lettersRead();
-      else this.#hasLostLeg ||= !this.#disk.hasFailedFlush;
+      else if (this.#isPlain && this.#isWatched && this.isLive) this.#readLetters(this.#disk);
       return false;
     }
     if (this.recorded.inTable > 1) this.#letters.expect();
     this.failures.awaitVerdict();
     failover.suspect(this);
     return true;
+  }
+
+  /** Neither the failover, nor labels, nor direct reads look after the legs. */
+  get #isPlain(): boolean {
+    return this.failover === null && this.labelled === undefined && !this.hasDirectReads;
+  }
+
+  #readLetters({ hasFailedFlush }: DiskLog): void {
+    this.#hasLostLeg ||= !hasFailedFlush;
+    this.#reader ??= new LetterReader(this.#init.legs ?? {}, (hasFailedLeg) => {
+      this.#hasLostLeg = hasFailedLeg;
+      this.lettersRead(hasFailedLeg);
+    });
+    this.#reader.read();
   }
 
   /**
@@ -436,13 +454,15 @@ export class ServedLegs implements WatchedMirror {
   }
 
   /**
-   * A failed FLUSH raises the same event as a leg, and only the failover would read the letters. From then on the
-   * worker of a table in sync asks for no count, so `dmsetup status` may have the true one.
+   * A failed FLUSH raises the same event as a leg. From then on the worker of a table in sync asks for no count, so
+   * `dmsetup status` need not wait for the letters.
    */
   get #hasOnlyLostLog(): boolean {
-    const isPlain = this.failover === null && this.labelled === undefined && !this.hasDirectReads;
     return (
-      isPlain && this.#disk?.hasFailedFlush === true && this.syncCount.fullCounts > 0 && !this.#hasLostLeg
+      this.#isPlain &&
+      this.#disk?.hasFailedFlush === true &&
+      this.syncCount.fullCounts > 0 &&
+      !this.#hasLostLeg
     );
   }
 

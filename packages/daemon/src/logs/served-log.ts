@@ -143,6 +143,7 @@ export class ServedLog implements Served, IoTable {
       previous: () => this.#previous(),
       hasWaitingTable: () => this.#otherTables().some(({ log }) => log.state === 'constructed'),
       hasNextTable: () => this.#otherTables().some(({ log }) => log.state !== 'suspended'),
+      legs: this.legs,
       rebuildFrom: (sources) => this.#resync?.rebuildFrom(sources) === true,
       failedCopies: () => this.copier?.failedLegs ?? [],
       checkHotWrites: () => this.hot && init.checkHotWrites?.(),
