@@ -25,6 +25,16 @@ interface UnknownKernelsInit {
   readonly logger: Logger;
 }
 
+interface Question {
+  readonly inquiry: Inquiry;
+  /** The nodes that the state lacks, and that have not denied using the mirror. */
+  readonly unknown: () => number[];
+  /** Those of them that have sent no hello. */
+  readonly silent: () => number[];
+  /** False: some node has stayed silent. */
+  readonly awaitAnswers: () => Promise<boolean>;
+}
+
 const reasonOf = (nodeIds: readonly number[]): string =>
   `node ${nodeIds.join(', ')} may have the mirror up, and its clusterd does not take part: start clusterd there, or switch that node off`;
 
@@ -58,12 +68,8 @@ export class UnknownKernels {
    * or null.
    */
   async judge<Result>(image: Uint8Array, judge: () => Promise<Result>): Promise<[Result, string | null]> {
-    const { host, group } = this.#init;
     const listed = readUpNodes(image);
-    const inquiry = group.inquire(host.uuid);
-    const unknown = (): number[] => this.#unknownOf(listed).filter((nodeId) => !inquiry.unused.has(nodeId));
-    const silent = (): number[] => unknown().filter((nodeId) => !host.replica.member?.hasHello(nodeId));
-    const awaitAnswers = () => waitUntil(() => !inquiry.ask(silent()), ANSWER_MS_MAX, POLL_MS.probe);
+    const { inquiry, unknown, silent, awaitAnswers } = this.#inquire(() => listed);
     try {
       const [result, wereHeard] = await Promise.all([judge(), awaitAnswers()]);
       // Members may have changed meanwhile, which voids their hellos.
@@ -105,35 +111,44 @@ export class UnknownKernels {
    * Nodes outside the ring count as lost.
    */
   #hasAskedRing(): boolean {
-    const { host, group, fence } = this.#init;
+    const { host, fence } = this.#init;
     const { member } = host.replica;
     if (member === null) return false;
     if (this.#asked?.member === member && this.#asked.ring === member.ring) return this.#asked.isDone;
     const asked = { member, ring: member.ring, isDone: false };
     this.#asked = asked;
-    const inquiry = group.inquire(host.uuid);
-    const unknown = (): number[] =>
-      this.#unknownOf([...(inquiry.reached ?? member.ringNodes)]).filter((id) => !inquiry.unused.has(id));
-    const silent = (): number[] => unknown().filter((nodeId) => !member.hasHello(nodeId));
+    const { inquiry, unknown, silent, awaitAnswers } = this.#inquire(({ reached }) =>
+      this.#asked === asked ? [...(reached ?? member.ringNodes)] : [],
+    );
     const finish = (): void => {
       inquiry.close();
       if (this.#asked !== asked) return;
       asked.isDone = true;
-      // This node may become the founder again.
-      if (member.phase !== 'founding') this.#asked = null;
       const inUse = unknown().filter((nodeId) => this.#noteOf(nodeId)?.isInUse === true);
       this.#await([...this.awaited, ...silent(), ...inUse]);
+      // This node may become the founder again.
+      if (member.phase !== 'founding') this.#asked = null;
     };
-    const isOver = (): boolean => this.#asked !== asked || !inquiry.ask(silent());
     if (fence === null && silent().length === 0) finish();
     else
       void Promise.all([
-        waitUntil(isOver, ANSWER_MS_MAX, POLL_MS.probe),
+        awaitAnswers(),
         fence?.loseAbsentNodes(host.replica.parameters.syncMode !== 'nosync'),
       ])
         .then(finish)
         .then(() => host.wake());
     return asked.isDone;
+  }
+
+  /** Opens a founder's question to these nodes. The caller closes it. */
+  #inquire(nodeIds: (inquiry: Inquiry) => readonly number[]): Question {
+    const { host, group } = this.#init;
+    const inquiry = group.inquire(host.uuid);
+    const unknown = (): number[] =>
+      this.#unknownOf(nodeIds(inquiry)).filter((nodeId) => !inquiry.unused.has(nodeId));
+    const silent = (): number[] => unknown().filter((nodeId) => !host.replica.member?.hasHello(nodeId));
+    const awaitAnswers = () => waitUntil(() => !inquiry.ask(silent()), ANSWER_MS_MAX, POLL_MS.probe);
+    return { inquiry, unknown, silent, awaitAnswers };
   }
 
   /** Nodes outside the ring are left to fencing. */
