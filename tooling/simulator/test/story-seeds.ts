@@ -757,4 +757,6 @@ export const STORY_SEEDS = [
   17_002_371_651,
   // The log device fails at the first start. The first resync is half done when an image without a record is written.
   17_104_007_377,
+  // The record of a rebuild's end lands as its daemon dies, and the next daemon cannot read the log.
+  17_113_027_446,
 ];

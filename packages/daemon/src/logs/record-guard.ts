@@ -32,7 +32,7 @@ export class RecordGuard implements ImageStore {
   readonly deviceNumber: string;
   readonly devices?: LogDevices;
   readonly #init: RecordGuardInit;
-  /** The first sector as it was last read or written. Null: not by this process. */
+  /** The first sector as it was last read, or was to be written. Null: not by this process. */
   #sector: Buffer | null = null;
   #lacksRecord = false;
   #isClosed = false;
@@ -61,11 +61,9 @@ export class RecordGuard implements ImageStore {
       return this.#findRecord(image, (error) =>
         error === null ? this.writeRuns(image, runs, count, done) : done(error),
       );
-    if (runs[0] !== 0) return this.#init.store.writeRuns(image, runs, count, done);
-    this.#init.store.writeRuns(image, runs, count, (error) => {
-      if (error === null) this.#keep(image);
-      done(error);
-    });
+    // First, because the write may land without this process hearing of it. The next one would undo it.
+    if (runs[0] === 0) this.#keep(image);
+    this.#init.store.writeRuns(image, runs, count, done);
   }
 
   close(): void {
