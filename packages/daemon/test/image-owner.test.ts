@@ -15,3 +15,16 @@ it.each([
   const logs = [resumed, tableOf(state)] as unknown as LogRegistry<Served>;
   expect(settleImage(logs, resumed, isUsed)).toBe(ImageVerdict[verdict]);
 });
+
+it.each([
+  [false, false, 'OURS'],
+  [true, false, 'OTHER_TABLE'],
+  [true, true, 'LATER'],
+] as const)(
+  'a first RESUME while another log reads the image, of a reconnect: %s, in use: %s',
+  (hasReconnected, isUsed, verdict) => {
+    const resumed = { ...tableOf('constructed'), hasReconnected } as Served;
+    const logs = [resumed, tableOf('resuming')] as unknown as LogRegistry<Served>;
+    expect(settleImage(logs, resumed, isUsed)).toBe(ImageVerdict[verdict]);
+  },
+);

@@ -35,8 +35,12 @@ export function settleImage(logs: LogRegistry<Served>, resumed: Served, isUsed: 
     if (other.imageKeeper === resumed.imageKeeper || other.device !== resumed.device) continue;
     // A replaced table reconnects for its last FLUSH, while the next one reads the image. Clustered logs take turns
     // in their group. After a restart the next log is `constructed` again, though the image may have its record.
-    const mayHaveBegun = other.log.state === 'resuming' || (other.log.state === 'constructed' && !isUsed);
-    if (mayHaveBegun && !isFirst && !other.parameters.clustered) return ImageVerdict.OTHER_TABLE;
+    const isBeginning = other.log.state === 'resuming' && !other.parameters.clustered;
+    const mayHaveBegun = other.log.state === 'constructed' && !isUsed && !other.parameters.clustered;
+    if (!isFirst && (isBeginning || mayHaveBegun)) return ImageVerdict.OTHER_TABLE;
+    // Both tables may reconnect at once. The other log then counts as live, and gives way only after its read.
+    if (isBeginning && (resumed.hasReconnected === true || hasLostState(resumed)))
+      return isUsed ? ImageVerdict.LATER : ImageVerdict.OTHER_TABLE;
     if (other.log.state !== 'live') continue;
     if (!isFirst || !isUsed) return ImageVerdict.OTHER_TABLE;
     if (!other.giveUpImage()) return ImageVerdict.LATER;
