@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
-import { bootCluster, type Cluster, disk } from '../src/index.js';
+import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
 import { DMLOGCTL, Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -95,5 +95,30 @@ it('`up` waits for a writing node without a daemon, under which a leg has lost i
   writing.singled = await startClusterd(writing.machine);
 
   expect((await read).stdout.slice(0, 2)).toBe('y\n');
+  await cluster.powerCut();
+});
+
+it('a bare table that lacks a leg of the other node is replaced, if its RESUME has found no daemon', async () => {
+  const shared = (size: string) => disk(size, { shared: true });
+  const disks = { a: shared('4M'), b: shared('4M'), c: shared('4M'), log: shared('1M') };
+  const cluster = await bootCluster(lab(), { machines: 2, disks });
+  const [running, starting] = (await Promise.all(
+    cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b', 'c', 'log'], '')),
+  )) as [Rig, Rig];
+  await running.declare(DECLARATION.replace('b"]', 'b", "/dev/mapper/c"]'));
+  await running.ctl('up m');
+  await running.becomes('a b c in sync');
+  const { stdout: table } = await running.machine.run('dmsetup table m');
+  const input = table.replace(/ 3 (\S+ 0 \S+ 0) \S+ 0 /, ' 2 $1 ');
+  expect(input).not.toBe(table);
+
+  await starting.machine.run('dmsetup create m --notable && dmsetup load m', { input });
+  await starting.singled.stop('SIGKILL');
+  await starting.machine.run('rm -r /run/dmlog/state; dmsetup resume m', { timeoutMs: SLOW.timeout });
+  starting.singled = await startClusterd(starting.machine);
+  await starting.machine.run(WRITE, { timeoutMs: SLOW.timeout });
+
+  await starting.becomes('a b c in sync');
+  expect(legsEqual(disks.a, disks.c)).toBe(true);
   await cluster.powerCut();
 });

@@ -44,6 +44,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
           UNREPORTED_RESUMES,
           UNREAD_LETTERS,
           UNMANAGED_EVENTS,
+          UNREPORTED_TABLES,
           mutation ?? [],
           mutation?.given ?? [],
         ].flat(),
@@ -149,6 +150,14 @@ const UNMANAGED_EVENTS: readonly Mutation[] = [
     replace: `() => require(${JSON.stringify(join(HERE, 'src/virtual-time.ts'))}).currentOwner()?.findEvents?.(mirror.uuid) ?? findEvents(mirror.uuid, below)`,
   },
 ];
+
+/** Likewise, one more note after each reload. */
+const UNREPORTED_TABLES: Mutation = {
+  name: 'unreported tables',
+  file: 'packages/daemon/src/cluster/legs/follower.ts',
+  find: 'report.follows = ',
+  replace: `if (require(${JSON.stringify(join(HERE, 'src/excuses.ts'))}).playsSeries(172)) report.follows = `,
+};
 
 function standIns(): Plugin {
   return {

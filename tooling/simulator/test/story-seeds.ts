@@ -759,4 +759,8 @@ export const STORY_SEEDS = [
   17_104_007_377,
   // The record of a rebuild's end lands as its daemon dies, and the next daemon cannot read the log.
   17_113_027_446,
+  // After a lost state the live table and a loaded one reconnect at once.
+  17_209_013_452,
+  // A node loses its state as it starts, while the others take a leg back.
+  17_210_015_296,
 ];

@@ -44,6 +44,8 @@ const Report = z.object({
   resumes: z.boolean().optional(),
   /** Why clusterd leaves this node's table alone. */
   foreign: z.string().nullable(),
+  /** The sender's live table was found to have the legs of {@link key}. Absent: no, or an older daemon. */
+  follows: z.boolean().optional(),
   /** The operator's pending change request. The name of this field is part of the messages between nodes. */
   wish: LegChangeRequest.nullable(),
   /** The sender understands {@link LegChangeRequest.first}. Absent: an older daemon. */

@@ -143,4 +143,16 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'dead legs',
     needs: ({ kind, legCount }) => kind === 'core' && legCount > 2,
   },
+  {
+    ...change('daemon/src/cluster/legs/follower.ts', 'report.foreign === null;', 'false;'),
+    name: "take an outdated table for the operator's, though another node uses all legs",
+    seed: 17_210_015_296,
+    on: 'all faults and shared dead legs',
+  },
+  {
+    ...change('daemon/src/requests/image-owner.ts', 'if (isBeginning && (', 'if (false && ('),
+    name: 'give the image to two tables that reconnect at once',
+    seed: 17_209_013_452,
+    on: 'all faults and dead legs',
+  },
 ];

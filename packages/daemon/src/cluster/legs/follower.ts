@@ -64,9 +64,19 @@ const nameOf = ({ device }: SeenTable): string => mirrorNameOf(device.name);
 const pulledOf = ({ legs }: SeenTable): string[] =>
   legs.flatMap(({ identity, isPulled }) => (isPulled === true ? (identity ?? []) : []));
 
-/** An operator may have taken a leg out by hand, which the record still calls complete. */
-const mayBeReduced = ({ device, legs, repeatsLeg }: SeenTable, { used }: MirrorLegs): boolean =>
-  device.state !== 'busy' && !repeatsLeg && legs.length < used.length;
+/**
+ * An operator may have taken a leg out by hand, which the record still calls complete. If another node uses that leg,
+ * the table is only outdated.
+ */
+const mayBeReduced = (
+  { device, legs, repeatsLeg }: SeenTable,
+  recorded: MirrorLegs,
+  reports: readonly Report[],
+): boolean =>
+  device.state !== 'busy' &&
+  !repeatsLeg &&
+  legs.length < recorded.used.length &&
+  !reports.some(({ follows, key }) => follows === true && key === keyOf(recorded));
 
 /** Makes this node's table match the writer's directive. */
 export class LegFollower {
@@ -118,6 +128,9 @@ export class LegFollower {
       this.state.save({ isHalted: true });
     controls.joinsSuspended = this.state.isHalted;
     if (!this.state.isHalted) delete this.report.resumes;
+    const { report } = this;
+    const follows = mirror === 'live' && this.#isSeen && report.foreign === null;
+    report.follows = follows && this.state.followed === report.key;
   }
 
   get #stateFacts(): Parameters<typeof hasLostState>[0] {
@@ -206,7 +219,7 @@ export class LegFollower {
   ): Promise<void> {
     switch (task.kind) {
       case 'check':
-        return this.#check(table, legs);
+        return this.#check(table, legs, reports);
       case 'admit':
         return this.#admit(table, legs, task.toDrop);
       case 'suspend':
@@ -427,14 +440,14 @@ export class LegFollower {
   }
 
   /** Checks a live table that this daemon has not made. An operator's own choice of bare legs stands. */
-  async #check(table: SeenTable, legs: MirrorLegs): Promise<void> {
+  async #check(table: SeenTable, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const fit = fitOf(table, legs);
     // As for a labelled table, once it is known that clusterd may replace this one.
     const isToReplace =
       hasLostState(this.#stateFacts) &&
       table.whyUnsupported === null &&
       fit !== 'unrelated' &&
-      !mayBeReduced(table, legs);
+      !mayBeReduced(table, legs, reports);
     this.state.isSuspending ||= isToReplace;
     const isOthers = fit === 'unrelated' || (fit === 'other' && !isToReplace);
     this.#isSeen = true;
