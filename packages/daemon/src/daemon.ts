@@ -5,7 +5,7 @@ import type { DaemonStatus } from '@dmlog/control';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { LABEL_VERSION } from '@dmlog/legs/internal';
 import type { LogRegistry } from '@dmlog/log';
-import type { TableLock } from '@dmlog/mirrors/internal';
+import { NO_TABLE_LOCK, openTableLock, type TableLock } from '@dmlog/mirrors/internal';
 import { Errno } from '@dmlog/protocol';
 import manifest from '../package.json' with { type: 'json' };
 import type { DaemonAdmin } from './admin/daemon-admin.js';
@@ -47,6 +47,7 @@ import { CopyLimits } from './resync/copy-limits.js';
 import { LostBlocks } from './resync/lost-blocks.js';
 import { type LegTraffic, legTraffic } from './resync/write-drain.js';
 import { RuntimeState } from './state/runtime-state.js';
+import { TableChanges } from './table-changes/table-changes.js';
 import { Quiesce } from './upgrade/quiesce.js';
 import type { DaemonHandOver, RunningDaemon, ServeStart } from './upgrade/running-daemon.js';
 
@@ -105,6 +106,8 @@ class Daemon implements RunningDaemon {
   readonly #cluster: ClusterService | null;
   readonly #reloads: LocalReloads;
   readonly #failover: LegFailover | null;
+  /** Null: the requests come from no mirror. */
+  readonly #tableChanges: TableChanges | null;
   readonly #readPaths: ReadPaths;
   readonly #repairs: MirrorRepairs;
   readonly #stateFiles: LegsDirectory | null;
@@ -243,6 +246,14 @@ class Daemon implements RunningDaemon {
         : openLegFailover(parts, logger, this.#repairs.beginLater);
     this.#stateFiles = openLegsDirectory(config, this.#failover !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
+    this.#tableChanges = config.unsafeAcceptUserRequests
+      ? null
+      : new TableChanges({
+          logs,
+          run: permitted(parts.dmsetup ?? concurrentDmsetup),
+          search: parts.legDevices ?? SEARCH,
+          openLock: parts.dmsetup ? () => parts.changeLock ?? NO_TABLE_LOCK : openTableLock,
+        });
     const served = () => [...logs.entries()].map(([, log]) => log);
     if (hasOwnMirrors) prepareShells();
     this.#health = hasOwnDevices ? new HealthWatch(served, lostBlocks, logger) : null;
@@ -324,6 +335,7 @@ class Daemon implements RunningDaemon {
       settings,
       loopDelays: this.#ticker.delays,
       fencing,
+      localChanges: (log) => this.#tableChanges?.of(log),
       lostBlocks,
       onRewritten: this.#repairs.count,
       logger,
@@ -445,6 +457,7 @@ class Daemon implements RunningDaemon {
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       labelVersion: LABEL_VERSION,
       growsLabels: true,
+      changesLabelled: true,
       guardsFirstWrites: true,
       copiesLogs: true,
       refusals: [...this.#constructs.refusals.list],
@@ -467,6 +480,7 @@ class Daemon implements RunningDaemon {
       pending: this.#pending,
       ticker: this.#ticker,
       readPaths: this.#readPaths,
+      tableChanges: this.#tableChanges,
       holds: this.#dispatcher.holds,
       boost: this.#boost,
       isStopping: () => this.#stopping !== null,
@@ -553,6 +567,8 @@ export interface DaemonParts {
   readonly dmsetup?: Dmsetup;
   /** The lock for reloads, if `dmsetup` is given. */
   readonly tableLock?: TableLock;
+  /** The same for an operator's changes. Each of its takers keeps out all others, and those of `tableLock`. */
+  readonly changeLock?: TableLock;
   /** Finds, tests and opens legs. Default: this machine's devices, which are then also watched. */
   readonly legDevices?: LegSearch & { readonly open: typeof openLegs };
   /** The counters of writes on legs. Default: those in sysfs, unless the devices are not the system's. */

@@ -54,6 +54,7 @@ export {
   trustsOthers,
   without,
 } from './failover/legs.js';
+export { planLocalChange } from './failover/local-change.js';
 export {
   hasSameDevices,
   recordOfDrop,

@@ -165,26 +165,30 @@ export async function refusesTablesByHand(machine: Machine): Promise<void> {
   expect(await look()).toBe(before);
 }
 
-/** Runs dmlogctl, and `fault` between the load of its table and the resume. */
-export const duringReload = (machine: Machine, command: string, fault: () => Promise<unknown>) =>
-  beforeDmsetup('*resume*', machine, command, fault);
+/** Runs dmlogctl, and `fault` between the load of the mirror's table and the resume. */
+export const duringReload = (machine: Machine, command: string, fault: (pid: number) => Promise<unknown>) =>
+  beforeDmsetup('resume*m-dmlog-writes|resume*" m"', machine, command, fault);
 
-/** Runs dmlogctl, and `fault` before its one dmsetup whose arguments match this shell pattern. */
+/** Puts a dmsetup in front that {@link beforeDmsetup} can stop. Returns the environment for a daemon that uses it. */
+export async function stoppableDmsetup(machine: Machine): Promise<{ PATH: string }> {
+  const { stdout } = await machine.run('command -v dmsetup; echo $PATH');
+  const [real, path] = stdout.split('\n');
+  const input = `#!/bin/sh\n[ ! -e /run/stop ] || . /run/stop\nexec ${real} "$@"\n`;
+  await machine.run('mkdir -p /run/slow; cd /run/slow; cat >next; chmod +x next; mv next dmsetup', { input });
+  return { PATH: `/run/slow:${path}` };
+}
+
+/** Runs dmlogctl, and `fault` before the first dmsetup whose arguments match this shell pattern. */
 export async function beforeDmsetup(
   pattern: string,
   machine: Machine,
   command: string,
   fault: (pid: number) => Promise<unknown>,
 ): Promise<RunResult> {
-  const real = (await machine.run('command -v dmsetup')).stdout.trim();
-  const input = `#!/bin/sh\ncase "$*" in ${pattern}) cut -d' ' -f4 /proc/$PPID/stat >/run/loaded; read x </run/go;; esac\nexec ${real} "$@"\n`;
-  await machine.run(
-    'cd /run; rm -f loaded go; mkfifo loaded go; mkdir -p slow; cat >slow/dmsetup; chmod +x slow/dmsetup',
-    {
-      input,
-    },
-  );
-  const ended = machine.run(`PATH=/run/slow:$PATH ${DMLOGCTL} ${command}`, { check: false });
+  const { PATH } = await stoppableDmsetup(machine);
+  const input = `case "$*" in ${pattern}) rm /run/stop; cat /run/pid >/run/loaded; read x </run/go;; esac\n`;
+  await machine.run('cd /run; rm -f loaded go; mkfifo loaded go; cat >stop', { input });
+  const ended = machine.run(`echo $$ >/run/pid; PATH=${PATH} exec ${DMLOGCTL} ${command}`, { check: false });
   const { stdout: pid, stderr } = await Promise.race([machine.run('cat /run/loaded'), ended]);
   expect(stderr).toBe('');
   await fault(Number(pid));

@@ -3,32 +3,12 @@
 import { describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, disk, type Machine } from '../src/index.js';
-import { startSingled } from '../src/singled.js';
 import { beforeDmsetup, DATA_AT, duringReload, LabelledRig } from './labelled-rig.js';
 import { Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
+import { BLOCK, bootWrapped, WRITE } from './wrapped-legs.js';
 
 const lab = useLab();
-
-const BLOCK = Buffer.from('y\n'.repeat(2048));
-const WRITE = 'yes | dd of=/dev/mapper/m bs=4k count=1 iflag=fullblock oflag=direct';
-
-async function boot(used: readonly string[], deadLegs: 'leave' | 'hold', spares: readonly string[] = []) {
-  const names = [...used, ...spares];
-  const legs = names.map(() => disk('16M'));
-  const disks = Object.fromEntries(legs.map((leg, i) => [names[i] as string, leg]));
-  const machine = await lab().boot({ disks, modules: ['dm-delay', 'dm-flakey'] });
-  const args = ['--log-level', 'info', '--dead-legs', deadLegs, '--lazy-clear-ms', '60000'];
-  const rig = new LabelledRig(machine, await startSingled(machine, { args }), disks);
-  onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
-  await rig.wrap(...names);
-  await rig.ctl(`create m ${used.map((name) => `/dev/mapper/${name}`).join(' ')}`);
-  const restart = async (): Promise<void> => {
-    await rig.daemon.stop('SIGKILL');
-    rig.daemon = await startSingled(machine, { args });
-  };
-  return { rig, machine, legs, restart };
-}
 
 /** Returns when the first leg has failed it. The kernel holds that fsync. */
 async function failFsync(machine: Machine): Promise<void> {
@@ -42,7 +22,7 @@ describe('the source of a copy in a labelled mirror', () => {
   it.for(['an fsync', "the daemon's flush"])(
     'with deadLegs = "hold" is no first leg that has failed %s',
     async (what) => {
-      const { rig, machine, legs, restart } = await boot(['a', 'b'], 'hold');
+      const { rig, machine, legs, restart } = await bootWrapped(lab(), ['a', 'b'], 'hold');
       await machine.run(WRITE);
       await rig.kill('a');
       // The leg loses its cache.
@@ -58,7 +38,7 @@ describe('the source of a copy in a labelled mirror', () => {
   );
 
   it('may be any leg after the runtime state was lost, which an idle daemon notices by itself', async () => {
-    const { rig, machine, legs, restart } = await boot(['a', 'b'], 'leave');
+    const { rig, machine, legs, restart } = await bootWrapped(lab(), ['a', 'b'], 'leave');
     await machine.run(WRITE);
     await rig.daemon.stop('SIGKILL');
     await machine.run('rm -r /run/dmlog/state');
@@ -76,7 +56,7 @@ describe('the source of a copy in a labelled mirror', () => {
   });
 
   it('is no first leg that loses its cache during the reload', async () => {
-    const { rig, machine, legs } = await boot(['a', 'b'], 'hold');
+    const { rig, machine, legs } = await bootWrapped(lab(), ['a', 'b'], 'hold');
     await machine.run(WRITE);
     await duringReload(machine, 'refresh m', async () => {
       await rig.kill('a');
@@ -113,7 +93,7 @@ describe('the source of a copy in a labelled mirror', () => {
   });
 
   it('is no leg that was dropped while a stopped command kept the lock, and then put it first', async () => {
-    const { rig, machine, legs } = await boot(['a', 'b'], 'leave');
+    const { rig, machine, legs } = await bootWrapped(lab(), ['a', 'b'], 'leave');
     await beforeDmsetup('*load*', machine, 'refresh m', async () => {
       await rig.kill('a');
       await machine.run(`${WRITE} conv=fsync`, { timeoutMs: SLOW.timeout });
@@ -130,7 +110,7 @@ describe('the source of a copy in a labelled mirror', () => {
   });
 
   it('is either of the two legs that are left of three', async () => {
-    const { rig, machine } = await boot(['a', 'b', 'c'], 'leave');
+    const { rig, machine } = await bootWrapped(lab(), ['a', 'b', 'c'], 'leave');
     await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
     await rig.daemon.set({ resyncRateMax: 65_536 });
     await rig.kill('b');
@@ -142,7 +122,7 @@ describe('the source of a copy in a labelled mirror', () => {
   });
 
   it.for(['a', 'b'])('is either of them, also if a reload overtakes the drop of %s', async (dead) => {
-    const { rig, machine } = await boot(['a', 'b', 'c'], 'leave');
+    const { rig, machine } = await bootWrapped(lab(), ['a', 'b', 'c'], 'leave');
     const states = async () =>
       (await rig.daemon.status()).logs.find(({ state }) => state === 'live')?.legs?.map(({ state }) => state);
     await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
@@ -158,7 +138,7 @@ describe('the source of a copy in a labelled mirror', () => {
   });
 
   it('is either of them, also if no daemon sees the end of the table in which the third has failed', async () => {
-    const { rig, machine, restart } = await boot(['a', 'b', 'c'], 'leave');
+    const { rig, machine, restart } = await bootWrapped(lab(), ['a', 'b', 'c'], 'leave');
     const live = async () => (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
     const states = async () => (await live())?.legs?.map(({ state }) => state);
     await machine.run("echo 'resyncRateMax = 65536' >/etc/dmlog/singled.toml");
@@ -178,7 +158,7 @@ describe('the source of a copy in a labelled mirror', () => {
   });
 
   it('is either of them, also if the first leg dies unnoticed just before a reload', async () => {
-    const { rig, machine } = await boot(['a', 'b', 'c'], 'leave');
+    const { rig, machine } = await bootWrapped(lab(), ['a', 'b', 'c'], 'leave');
     const live = async () => (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
     const states = async () => (await live())?.legs?.map(({ state }) => state);
     await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
@@ -193,7 +173,7 @@ describe('the source of a copy in a labelled mirror', () => {
 
 describe('a labelled table that has no log', () => {
   it('gets the replaced leg back, if the leg that was to stay has failed', async () => {
-    const { rig, machine, legs } = await boot(['a', 'b'], 'leave', ['c']);
+    const { rig, machine, legs } = await bootWrapped(lab(), ['a', 'b'], 'leave', ['c']);
     await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=4k count=1 oflag=direct');
     const replace = 'leg replace m /dev/mapper/b /dev/mapper/c --no-wait';
     const { stderr } = await duringReload(machine, replace, () => rig.kill('a'));
@@ -205,7 +185,7 @@ describe('a labelled table that has no log', () => {
   });
 
   it('leaves a replaced leg stale that could not be flushed', async () => {
-    const { rig, machine } = await boot(['a', 'b'], 'leave', ['c']);
+    const { rig, machine } = await bootWrapped(lab(), ['a', 'b'], 'leave', ['c']);
     await machine.run(WRITE);
     const replace = 'leg replace m /dev/mapper/b /dev/mapper/c --no-wait';
     const { stderr } = await duringReload(machine, replace, () => Promise.all(['a', 'b'].map(rig.kill)));
@@ -220,7 +200,7 @@ describe('a labelled table that has no log', () => {
   });
 
   it('is read, and takes no write before the next table', async () => {
-    const { rig, machine, legs, restart } = await boot(['a', 'b'], 'hold');
+    const { rig, machine, legs, restart } = await bootWrapped(lab(), ['a', 'b'], 'hold');
     const written = () => legs.map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK));
     await duringReload(machine, 'refresh m', () => Promise.all(['a', 'b'].map(rig.kill)));
     await Promise.all(['a', 'b'].map(rig.heal));

@@ -225,6 +225,7 @@ export class DaemonProcess implements SystemUser {
       findName: async () => null,
       dmsetup: (args, input = '') => this.dmsetup(args, input),
       tableLock: () => (ground.lockTables === undefined ? () => {} : ground.lockTables(this)),
+      changeLock: () => (ground.lockTables === undefined ? () => {} : ground.lockTables(otherTaker(this))),
       inspect: (logs) => {
         this.logs = logs;
       },
@@ -386,3 +387,10 @@ export class DaemonProcess implements SystemUser {
     });
   }
 }
+
+/** A second descriptor of the table lock, which ends with the same process. */
+const otherTaker = (process: DaemonProcess): { readonly dead: boolean } => ({
+  get dead() {
+    return process.dead;
+  },
+});

@@ -75,7 +75,7 @@ export const UNDRAINED_LEGS = change(
 
 export const EARLY_HAND_OVER = change(
   'daemon/src/logs/served-log.ts',
-  ' || this.#mirrorLegs.failures.isFlushUnrecorded',
+  ' || this.mirrorLegs.failures.isFlushUnrecorded',
   '',
 );
 

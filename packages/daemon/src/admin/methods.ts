@@ -7,7 +7,7 @@ import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
 import { newPermit } from '../devices/table-permits.js';
 import { hotCountOf, lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
-import { LEGS_BY_HAND, type Served } from '../requests/served.js';
+import { LEGS_BY_HAND, type MirrorChanges, type Served } from '../requests/served.js';
 import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
 import { type ControlMethod, ControlStream } from './control-server.js';
 import type { DaemonAdmin } from './daemon-admin.js';
@@ -43,7 +43,7 @@ const DistrustParams = z.strictObject({
     .array(z.tuple([z.number().int().min(0), z.number().int().min(0)]))
     .min(1)
     .max(1024),
-  /** Of a clustered mirror: the leg that the caller takes for the first. */
+  /** Of a clustered or labelled mirror: the leg that the caller takes for the first. */
   source: DeviceNumber.optional(),
 });
 const FencedParams = z.strictObject({ node: z.number().int().min(1) });
@@ -199,8 +199,9 @@ function distrust(daemon: DaemonAdmin, { log, regions, source }: z.infer<typeof 
       'ERR_CONTROL_BAD_REQUEST',
       `${count} regions at once: name at most ${DISTRUST_REGIONS_MAX}`,
     );
-  if (served.shared !== undefined && source !== undefined)
-    return distrustShared(daemon, served, served.shared.copyRegions(source, regions), regions);
+  const changes = changesOf(daemon, served);
+  if (changes !== undefined && source !== undefined)
+    return copyRegions(daemon, served, changes.copyRegions(source, regions), regions);
   if (served.distrust === undefined || served.log.state !== 'live') {
     const why =
       served.log.state === 'live' ? "is clustered: its regions are not one node's" : 'is not in use';
@@ -214,7 +215,10 @@ function distrust(daemon: DaemonAdmin, { log, regions, source }: z.infer<typeof 
   return { copiesAll };
 }
 
-async function distrustShared(
+const changesOf = (daemon: DaemonAdmin, served: Served): MirrorChanges | undefined =>
+  served.shared ?? daemon.localChanges?.(served);
+
+async function copyRegions(
   { logger }: DaemonAdmin,
   served: Served,
   asked: Promise<string | null>,
@@ -225,7 +229,7 @@ async function distrustShared(
     throw new ControlError('ERR_CONTROL_NOT_DONE', `${namesOf([served])} was not repaired: ${problem}`);
   logger.warn(
     { uuid: served.name.uuid, regions },
-    'an operator says that the legs differ in these regions: all nodes reload their tables, and copy them',
+    'an operator says that the legs differ in these regions: the mirror is reloaded, and they are copied',
   );
   return { copiesAll: false };
 }
@@ -244,13 +248,15 @@ function fenced({ fencing, logger }: DaemonAdmin, nodeId: number): unknown {
   return { logs };
 }
 
-/** Changes the legs of a clustered mirror on all nodes. */
 async function changeLegs(
   daemon: DaemonAdmin,
   { log, ...change }: z.infer<typeof LegsParams>,
 ): Promise<unknown> {
   const served = theLog(daemon, log);
-  const problem = served.shared === undefined ? LEGS_BY_HAND : await served.shared.changeLegs(change);
+  const isMixed = change.first !== undefined && (change.add ?? change.remove) !== undefined;
+  const problem = isMixed
+    ? 'first cannot be combined with add or remove'
+    : await (changesOf(daemon, served)?.changeLegs(change) ?? LEGS_BY_HAND);
   if (problem === null) return {};
   throw new ControlError(
     'ERR_CONTROL_NOT_DONE',
@@ -258,14 +264,14 @@ async function changeLegs(
   );
 }
 
-/** Makes a clustered mirror longer on all nodes. */
 async function grow(daemon: DaemonAdmin, { log, sectors }: z.infer<typeof GrowParams>): Promise<unknown> {
   const served = theLog(daemon, log);
-  const problem = await (served.shared?.grow?.(sectors) ?? LEGS_BY_HAND);
+  const problem = await (changesOf(daemon, served)?.grow?.(sectors) ?? LEGS_BY_HAND);
   if (problem === null) return {};
   throw new ControlError('ERR_CONTROL_NOT_DONE', `${namesOf([served])} has not grown: ${problem}`);
 }
 
+/** For an older dmlogctl, which loads the next table itself. */
 async function outdate(daemon: DaemonAdmin, { log, leg }: z.infer<typeof OutdateParams>): Promise<unknown> {
   const served = theLog(daemon, log);
   if ((await served.outdate?.(leg)) === true) return {};

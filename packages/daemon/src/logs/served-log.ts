@@ -92,6 +92,7 @@ export class ServedLog implements Served, IoTable {
   readonly hot: LocalWrites | undefined;
   readonly #start: LabelledStart | null;
   readonly #guards: RequestGuards;
+  readonly mirrorLegs: ServedLegs;
   readonly #imageStart: ImageStart | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
@@ -102,7 +103,6 @@ export class ServedLog implements Served, IoTable {
   /** The effects of steps outside of requests. A request brings its own. */
   readonly #effects = new Effects();
   readonly #onTableNeeded: (served: ServedLog) => void;
-  readonly #mirrorLegs: ServedLegs;
   readonly #memory: MemoryLegs | null;
   readonly #savedMarks: SavedMarks | undefined;
   readonly #standby: LogStandby | null;
@@ -134,7 +134,7 @@ export class ServedLog implements Served, IoTable {
       reply: init.reply,
       uuid: init.name.uuid,
     };
-    this.#mirrorLegs = new ServedLegs({
+    this.mirrorLegs = new ServedLegs({
       log: init.log,
       logDevice: this.device,
       labelled: this.store?.labelled,
@@ -159,7 +159,7 @@ export class ServedLog implements Served, IoTable {
       init.copies === undefined
         ? null
         : LocalResync.of(init.log, {
-            mirror: this.#mirrorLegs,
+            mirror: this.mirrorLegs,
             legs: this.legs,
             otherTables: this.#otherTables,
             probe: init.survivorProbe,
@@ -170,10 +170,10 @@ export class ServedLog implements Served, IoTable {
             ...init.copies,
           });
     this.copier = this.#resync?.copier;
-    this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
+    this.#start = LabelledStart.of(this, this.mirrorLegs, init.logger);
     this.#guards = new RequestGuards({
       log: init.log,
-      mirror: this.#mirrorLegs,
+      mirror: this.mirrorLegs,
       store: this.store,
       legs: this.legs,
       memory: this.#memory,
@@ -194,13 +194,13 @@ export class ServedLog implements Served, IoTable {
       logger: init.logger,
       ...serving,
     });
-    this.repairable = new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
+    this.repairable = new LocalReads(init.log, this.mirrorLegs, this.counters, this.copier);
     this.reads = this.parameters.directReads && this.repairable;
     this.hot =
       this.parameters.directWrites &&
       new LocalWrites({
         log: init.log,
-        mirror: this.#mirrorLegs,
+        mirror: this.mirrorLegs,
         counters: this.counters,
         onTableNeeded: () => this.#onTableNeeded(this),
         ...serving,
@@ -214,9 +214,9 @@ export class ServedLog implements Served, IoTable {
         'log device cannot be written: the kernel is told so at every FLUSH and holds or fails writes to this mirror; repair the device, then reload the table: dmlogctl refresh',
       afterLoss: () =>
         `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then reload the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
-      onFailedFlush: (failure) => this.#mirrorLegs.failures.flushFailed(failure),
+      onFailedFlush: (failure) => this.mirrorLegs.failures.flushFailed(failure),
       onLoss: (logLoss) =>
-        this.#failover === null ? logLoss() : this.#failover.suspect(this.#mirrorLegs, logLoss),
+        this.#failover === null ? logLoss() : this.#failover.suspect(this.mirrorLegs, logLoss),
       checkHotWrites: this.hot && init.checkHotWrites,
       interrupted: this.#disk && interruptedFlushOf(this.#disk, init.name.uuid),
       standby: this.#standby,
@@ -232,7 +232,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get #failover(): LegFailover | null {
-    return this.#mirrorLegs.failover;
+    return this.mirrorLegs.failover;
   }
 
   get imageKeeper(): object {
@@ -260,7 +260,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   get flushing(): boolean {
-    return this.#io.isFlushing || this.#mirrorLegs.failures.isFlushUnrecorded;
+    return this.#io.isFlushing || this.mirrorLegs.failures.isFlushUnrecorded;
   }
 
   reconnects(): void {
@@ -281,9 +281,7 @@ export class ServedLog implements Served, IoTable {
 
   /** Other log types see every request. */
   get isAllInSync(): boolean {
-    return (
-      (this.log.constructor === CoreLog || this.log.constructor === DiskLog) && this.#mirrorLegs.isInSync
-    );
+    return (this.log.constructor === CoreLog || this.log.constructor === DiskLog) && this.mirrorLegs.isInSync;
   }
 
   get uuid(): string {
@@ -311,20 +309,20 @@ export class ServedLog implements Served, IoTable {
   }
 
   get hasWaitingTable(): boolean {
-    return this.#mirrorLegs.hasWaitingTable;
+    return this.mirrorLegs.hasWaitingTable;
   }
 
   get recordedLegs(): RecordedLegs | null {
-    return this.#mirrorLegs.recorded;
+    return this.mirrorLegs.recorded;
   }
 
   get inheritedLegs(): RecordedLegs | null {
-    const { facts } = this.#mirrorLegs;
+    const { facts } = this.mirrorLegs;
     return facts.hasWrongFirst ? facts.inherited : (this.#memory?.restoredLegs ?? null);
   }
 
   get hasHeldWrites(): boolean {
-    const { facts, acknowledgesFailed, labelled } = this.#mirrorLegs;
+    const { facts, acknowledgesFailed, labelled } = this.mirrorLegs;
     return (
       facts.hasWrongFirst &&
       !acknowledgesFailed &&
@@ -334,11 +332,11 @@ export class ServedLog implements Served, IoTable {
   }
 
   get hasUnloggedWrites(): boolean {
-    return this.#mirrorLegs.facts.hasRefusedWrite && this.legs?.hidesFailures?.() === true;
+    return this.mirrorLegs.facts.hasRefusedWrite && this.legs?.hidesFailures?.() === true;
   }
 
   get endCheck(): 'sure' | 'unsure' | null {
-    return this.#mirrorLegs.survivors?.outcome ?? null;
+    return this.mirrorLegs.survivors?.outcome ?? null;
   }
 
   claimCaughtUpLegs(next: object): readonly string[] {
@@ -346,15 +344,15 @@ export class ServedLog implements Served, IoTable {
   }
 
   get hasLostWrites(): boolean {
-    return this.#mirrorLegs.facts.hasLostWrites;
+    return this.mirrorLegs.facts.hasLostWrites;
   }
 
   watchEvents(mirror: string): void {
-    this.#mirrorLegs.watchEvents(mirror);
+    this.mirrorLegs.watchEvents(mirror);
   }
 
   legFailed(): boolean {
-    return this.#mirrorLegs.failed();
+    return this.mirrorLegs.failed();
   }
 
   get dmName(): string | null {
@@ -389,14 +387,14 @@ export class ServedLog implements Served, IoTable {
       this.#replaced = this.#otherTables().flatMap(({ log, name }) =>
         log.state === 'suspended' ? name : [],
       );
-    else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port))
+    else if (view.type === RequestType.POSTSUSPEND && this.mirrorLegs.defersSuspend(view.seq, port))
       return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && this.#guards.lastCopy?.defers(view, port, effects))
       return;
     else if (view.type === RequestType.GET_RESYNC_WORK && this.#awaitsReload) return effects.pair(0, 0);
     this.log.request(view, port, effects);
     this.#imageStart?.served(view, port, effects);
-    this.#mirrorLegs.served(view, port, effects);
+    this.mirrorLegs.served(view, port, effects);
     this.#guards.served(view, port, effects);
     this.#perform(effects);
   }
@@ -407,7 +405,7 @@ export class ServedLog implements Served, IoTable {
 
   /** See {@link DiskLog.distrust}. False: there is no image, and the next table copies everything. */
   distrust(from: number, to: number): boolean {
-    this.#mirrorLegs.survivors?.giveUp();
+    this.mirrorLegs.survivors?.giveUp();
     this.#disk?.distrust(from, to);
     return this.#disk !== null;
   }
@@ -417,7 +415,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   async outdate(identity: string): Promise<boolean> {
-    return this.#mirrorLegs.leaving?.outdate(identity) ?? false;
+    return this.mirrorLegs.leaving?.outdate(identity) ?? false;
   }
 
   pause(): void {
@@ -433,14 +431,14 @@ export class ServedLog implements Served, IoTable {
     this.#closed = true;
     this.#events?.close();
     this.copier?.close();
-    this.#mirrorLegs.close();
+    this.mirrorLegs.close();
     this.#io.close();
     this.store?.close();
     this.legs?.close();
   }
 
   discard(): void {
-    this.#mirrorLegs.gone();
+    this.mirrorLegs.gone();
     this.close();
     this.#kept?.discard();
   }
@@ -464,11 +462,11 @@ export class ServedLog implements Served, IoTable {
         if (holder === undefined) this.#io.missedLetters();
         disk.isAheadOfLeg = this.store?.labelled?.isAheadOfLeg === true;
         this.#step((effects) => disk.imageRestored(errno, effects));
-        if (mirror !== undefined) this.#mirrorLegs.recordOwner(mirror);
+        if (mirror !== undefined) this.mirrorLegs.recordOwner(mirror);
         this.#inspectTable();
-        void this.#mirrorLegs.failures.findUndropped();
+        void this.mirrorLegs.failures.findUndropped();
         // A leg may have died just before the process that served this log.
-        if (!this.#mirrorLegs.isInSync) this.legFailed();
+        if (!this.mirrorLegs.isInSync) this.legFailed();
         resolve();
       });
     });
@@ -514,7 +512,7 @@ export class ServedLog implements Served, IoTable {
       findName: async () => (await findName?.().catch(() => null)) ?? this.dmName,
       previous: () => this.#previous(),
       isOpen: () => !this.#closed,
-      acknowledgesFailed: () => this.#mirrorLegs.acknowledgesFailed,
+      acknowledgesFailed: () => this.mirrorLegs.acknowledgesFailed,
       onDropped: () => this.legFailed(),
       logger: this.#logger,
     });
@@ -525,7 +523,7 @@ export class ServedLog implements Served, IoTable {
       disk,
       device: this.device,
       io: this.#io,
-      mirror: this.#mirrorLegs,
+      mirror: this.mirrorLegs,
       hasStateFile: this.#memory !== null,
       labelled: this.#start,
       savedMarks: () => this.#savedMarks?.of(this.uuid, disk.regionCount) ?? [],
@@ -576,7 +574,7 @@ export class ServedLog implements Served, IoTable {
 
   #resumes(): void {
     this.#start?.resumes();
-    this.#mirrorLegs.survivors?.resumes();
+    this.mirrorLegs.survivors?.resumes();
     this.#lookup.lookUp();
     setImmediate(() => this.#inspectTable());
   }
@@ -601,15 +599,15 @@ export class ServedLog implements Served, IoTable {
           this.#step((effects) => this.#disk?.writeHeader(effects));
       };
     if (labelled !== undefined) {
-      labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failures.add(deviceNumber);
+      labelled.onFailed = (deviceNumber) => this.mirrorLegs.failures.add(deviceNumber);
       labelled.onWriteDue = () => this.#writeRecordAgain();
     }
     this.#events?.checkSoon();
-    this.#mirrorLegs.resumed(() =>
+    this.mirrorLegs.resumed(() =>
       this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid),
     );
     // The kernel may hold writes for a failure that it has reported to the previous daemon.
-    if (this.#guards.reconnect !== null && this.#start === null && this.#mirrorLegs.isLive) this.legFailed();
+    if (this.#guards.reconnect !== null && this.#start === null && this.mirrorLegs.isLive) this.legFailed();
     if (this.wantsReload) this.#onTableNeeded(this);
   }
 
@@ -621,18 +619,18 @@ export class ServedLog implements Served, IoTable {
   }
 
   get isEventAmbiguous(): boolean {
-    return this.#mirrorLegs.syncCount.isGuessed && isSyncEventDue((this.#disk as DiskLog).daemonValues);
+    return this.mirrorLegs.syncCount.isGuessed && isSyncEventDue((this.#disk as DiskLog).daemonValues);
   }
 
   get mayRequeue(): boolean {
-    const { syncCount, hasWaitingTable } = this.#mirrorLegs;
+    const { syncCount, hasWaitingTable } = this.mirrorLegs;
     return syncCount.isSuspending || (hasWaitingTable && this.log.state === 'live');
   }
 
   /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null {
     const disk = this.#disk as DiskLog;
-    const { syncCount, isInSync, facts } = this.#mirrorLegs;
+    const { syncCount, isInSync, facts } = this.mirrorLegs;
     // A held log's words hold its `TableFacts`, not an event count.
     if (facts.isHeld) return null;
     return takeLegFailure(disk, mirror, syncCount.hasReportedFull && isInSync, disk.hasFailedFlush);
@@ -648,7 +646,7 @@ export class ServedLog implements Served, IoTable {
         disk.isAheadOfLeg = this.store?.labelled?.isAheadOfLeg === true;
         (this.#start ?? disk).written(errno, this.#effects);
         this.#perform(this.#effects);
-        this.#mirrorLegs.written();
+        this.mirrorLegs.written();
         if (this.#guards.retry?.written(errno) === true && this.wantsReload) this.#onTableNeeded(this);
         this.#imageStart?.written();
         void this.#savedMarks?.review(this.uuid, disk);
@@ -661,7 +659,7 @@ export class ServedLog implements Served, IoTable {
     this.#io.flushLegs((outcome) => {
       const isFlushed = outcome === 'flushed';
       const isMissed =
-        outcome === 'missed' || (isFlushed && this.#mirrorLegs.lacksLeg(this.legs?.flushed?.()));
+        outcome === 'missed' || (isFlushed && this.mirrorLegs.lacksLeg(this.legs?.flushed?.()));
       this.#step((effects) =>
         isMissed ? disk.legsNotFlushed(effects) : disk.legsFlushed(isFlushed, effects),
       );

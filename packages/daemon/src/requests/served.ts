@@ -128,7 +128,7 @@ export interface DirectWrites {
 }
 
 /** `add`, `first`: `major:minor` on this node. `remove`: a leg's identity. */
-export interface SharedLegChange {
+export interface LegChange {
   readonly add?: string | undefined;
   /** The leg to put first, as a change of its own. */
   readonly first?: string | undefined;
@@ -139,21 +139,22 @@ export interface SharedLegChange {
 }
 
 export const LEGS_BY_HAND =
-  'this requires a clustered-disk log, and the defaults of deadLegs and cluster.reload';
+  'this requires labels on one machine, or a clustered-disk log with the defaults of deadLegs and cluster.reload';
 
-/**
- * What an operator can see and do of a log that nodes share. A change resolves with null, or with the reason
- * for its failure.
- */
-export interface SharedLog {
+/** What an operator can have the daemons do to a mirror. Each resolves with null, or with the reason for its failure. */
+export interface MirrorChanges {
+  /** Has these runs of regions copied from the first leg, which must be `source`. */
+  copyRegions(source: string, runs: readonly (readonly [number, number])[]): Promise<string | null>;
+  changeLegs(change: LegChange): Promise<string | null>;
+  /** Makes the mirror this long. */
+  grow?(sectors: number): Promise<string | null>;
+}
+
+/** A log that nodes share. Its changes apply to all of them. */
+export interface SharedLog extends MirrorChanges {
   status(): ClusterStatus;
   /** Regions that a missing leg lacks. Only the image knows them. */
   missedRegions(): number;
-  /** Has all nodes copy these runs of regions from the first leg, which must be `source`. */
-  copyRegions(source: string, runs: readonly (readonly [number, number])[]): Promise<string | null>;
-  changeLegs(change: SharedLegChange): Promise<string | null>;
-  /** Makes the mirror this long on all nodes. */
-  grow?(sectors: number): Promise<string | null>;
 }
 
 /** A log as the dispatcher sees it: what answers the requests of one table. */

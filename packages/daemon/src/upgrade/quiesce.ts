@@ -18,6 +18,7 @@ export interface QuiesceInit {
   readonly pending: PendingRequests;
   readonly ticker: Ticker;
   readonly readPaths: { readonly isBusy: boolean };
+  readonly tableChanges: { readonly isBusy: boolean } | null;
   /** Not empty while a bad sector is being rewritten. */
   readonly holds: { readonly isEmpty: boolean };
   readonly boost: PriorityBoost | undefined;
@@ -57,6 +58,7 @@ export class Quiesce implements DaemonHandOver {
       isWriting(logs) ||
       hasLastWrites() ||
       readPaths.isBusy ||
+      this.#init.tableChanges?.isBusy === true ||
       !holds.isEmpty ||
       (isLegIoDrained && isFlushing(logs));
     await waitUntil(() => pending.count <= 0 && !isBusy(), PAUSE_MS_MAX);

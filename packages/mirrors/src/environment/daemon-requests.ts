@@ -1,12 +1,13 @@
 import { POLL_MS, pollFor } from '@dmlog/base';
-import type { Connection, LogStatus } from '@dmlog/control';
+import type { Connection, DaemonStatus, LogStatus } from '@dmlog/control';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
-import type { Dmsetup } from '@dmlog/device-mapper';
-import { mangledName, withPermits } from '@dmlog/device-mapper/internal';
+import type { Dmsetup, MirrorLine } from '@dmlog/device-mapper';
+import { isClustered, mangledName, withPermits } from '@dmlog/device-mapper/internal';
 import * as z from 'zod';
+import { ExitCode, refusal } from '../common/failure.js';
 import type { MirrorEnvironment } from './environment.js';
 
-/** How long a client waits for clusterd to change legs: longer than clusterd itself waits. */
+/** How long a client waits for the daemon to change a mirror: longer than the daemon itself waits. */
 export const LEG_CHANGE_TIMEOUT_MS = LEG_CHANGE_MS_MAX + 5000;
 
 /** A mirror that is still written does not become clean. */
@@ -62,12 +63,11 @@ export const askingPermits = (run: Dmsetup, connect: () => Connection): Dmsetup 
       .then((answer) => Answer.parse(answer).permit, unlessOlderDaemon),
   );
 
-/**
- * Has the daemon record a leg as stale. Call it under the table lock, and reload the table without that
- * leg. An older daemon records it when that table begins.
- */
-export const outdateLeg = (connection: Connection, log?: string, leg?: string | null): Promise<unknown> =>
-  connection.request('outdate', { log, leg }).catch(unlessOlderDaemon);
+/** @throws CommandFailure if the daemon is too old to change this labelled mirror. */
+export function requireChanges({ changesLabelled }: DaemonStatus, { log }: MirrorLine): void {
+  if (changesLabelled !== true && !isClustered(log))
+    throw refusal('the daemon is older: upgrade it first', ExitCode.NOT_DONE);
+}
 
 const Sources = z.object({ legs: z.array(z.string()) });
 

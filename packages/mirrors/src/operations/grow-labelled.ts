@@ -1,18 +1,16 @@
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import { blockFacts } from '@dmlog/block-device';
 import type { Connection, LogStatus } from '@dmlog/control';
-import { formatMirrorLine, type MirrorLine, parseMirrorLine, reloadDevice } from '@dmlog/device-mapper';
-import { hasDirectReads, isClustered, isLabelled } from '@dmlog/device-mapper/internal';
+import { type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
+import { hasDirectReads, isLabelled } from '@dmlog/device-mapper/internal';
 import { COPY_BLOCK_BYTES, isLayout, type Layout, legBytesOf, sectorsMaxOf } from '@dmlog/legs/internal';
 import { ExitCode, refusal } from '../common/failure.js';
 import { parseBytes } from '../common/sizes.js';
-import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
+import { LEG_CHANGE_TIMEOUT_MS, requireChanges } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { withLockedTables } from '../environment/table-lock.js';
 import { readLiveLog } from '../labels/disks.js';
 import { untilGrown, waitFor } from '../tables/direct-reads.js';
 import { readMirror } from '../tables/live-table.js';
-import { deviceBusy } from './attach.js';
 
 /** Each look reads the whole log on every leg. */
 const REREAD_MS = 1000;
@@ -44,9 +42,7 @@ export async function growLabelled(
   const layout = { ...(await readLiveLog(line)).label, lengthSectors: Number(line.lengthSectors) };
   const sectors = sectorsToGrowTo(name, layout, smallest, size);
   const grows = sectors > layout.lengthSectors;
-  if (grows && isClustered(line.log))
-    await connect().request('grow', { log: line.log.uuid, sectors }, LEG_CHANGE_TIMEOUT_MS);
-  else if (grows) await withLockedTables(environment, () => growLocal(name, text, sectors, environment));
+  if (grows) await connect().request('grow', { log: line.log.uuid, sectors }, LEG_CHANGE_TIMEOUT_MS);
   // An earlier command may have ended before these steps.
   await untilRecorded(name, line, sectors, environment);
   if (hasDirectReads(line.log)) await untilGrown(name, sectors, environment);
@@ -79,7 +75,9 @@ const whyNoMore = (layout: Layout, { name, sizeBytes }: SizedLeg): string =>
 
 /** A leg that is away might be too small when it returns. */
 async function wholeLogOf(name: string, line: MirrorLine, connection: Connection): Promise<LogStatus> {
-  const { logs, growsLabels } = (await connection.status()).status;
+  const { status } = await connection.status();
+  const { logs, growsLabels } = status;
+  requireChanges(status, line);
   if (growsLabels !== true) throw refusal('the daemon is older: upgrade it first', ExitCode.NOT_DONE);
   const log = logs.findLast(({ uuid, state }) => uuid === line.log.uuid && state === 'live');
   const legs = log?.legs ?? [];
@@ -97,23 +95,6 @@ async function smallestLegOf({ legs }: LogStatus): Promise<SizedLeg> {
     }),
   );
   return sized.reduce((least, leg) => (leg.sizeBytes < least.sizeBytes ? leg : least));
-}
-
-/** The daemon changes the labels when the longer table begins. `checked`: the line whose legs were measured. */
-async function growLocal(
-  name: string,
-  checked: string,
-  sectors: number,
-  environment: MirrorEnvironment,
-): Promise<void> {
-  const device = await readMirror(name, environment);
-  const next = formatMirrorLine({
-    ...(parseMirrorLine(checked) as MirrorLine),
-    lengthSectors: String(sectors),
-  });
-  if (device.lines[0] !== checked)
-    throw refusal(`${name} was reloaded in the meantime: try again`, ExitCode.NOT_DONE);
-  if (!(await reloadDevice(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
 }
 
 /** The kernel ignores a failed RESUME. The next start would have the old length then. */

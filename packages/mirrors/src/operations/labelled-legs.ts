@@ -1,30 +1,19 @@
 import { formatBytes } from '@dmlog/base';
 import type { Connection, LegStatus, LogStatus } from '@dmlog/control';
-import {
-  formatMirrorLine,
-  legsIn,
-  type MirrorLine,
-  parseMirrorLine,
-  parseMirrorStatus,
-  reloadDevice,
-  withLegs,
-} from '@dmlog/device-mapper';
+import { formatMirrorLine, legsIn, type MirrorLine } from '@dmlog/device-mapper';
 import { isClustered } from '@dmlog/device-mapper/internal';
-import { absentOf, covers, type Label, legBytesOf, withStaleSecond } from '@dmlog/legs/internal';
+import { absentOf, covers, type Label, legBytesOf } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes, requireLabelFit } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { numberOf, type ProbedDevice, probeDevice } from '../devices/block-device.js';
 import { withHeldDisks } from '../devices/held-disks.js';
-import { LEG_CHANGE_TIMEOUT_MS, outdateLeg } from '../environment/daemon-requests.js';
+import { LEG_CHANGE_TIMEOUT_MS, requireChanges } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { withLockedTables } from '../environment/table-lock.js';
 import { newId, readLiveLog } from '../labels/disks.js';
 import { labelDisk, newLegLabel, wipeDisk } from '../labels/format.js';
 import { tryLabelOf } from '../labels/scan.js';
-import { readMirror } from '../tables/live-table.js';
-import { deviceBusy } from './attach.js';
 import type { LegChange, LegFlags } from './change-legs.js';
 import { waitInSync } from './wait.js';
 
@@ -97,18 +86,17 @@ async function requireSource(
     if (state !== 'complete' || identity === old?.identity) continue;
     if (!isFormerLeg || (await tryLabelOf(deviceNumber ?? ''))?.kind === 'label') return;
   }
-  throw noSource(name, mayLoseWrites ? ', or give --lose-writes' : '');
-}
-
-const noSource = (name: string, otherwise = ''): CommandFailure =>
-  refusal(
+  const otherwise = mayLoseWrites ? ', or give --lose-writes' : '';
+  throw refusal(
     `no leg that ${name} would keep has all data: dmlogctl wait ${name}, then try again${otherwise}`,
     ExitCode.NOT_DONE,
   );
+}
 
 async function liveLogOf({ line, connect }: LabelledMirror): Promise<LogStatus | undefined> {
-  const { logs } = (await connect().status()).status;
-  return logs.find(({ uuid, state }) => uuid === line.log.uuid && state === 'live');
+  const { status } = await connect().status();
+  requireChanges(status, line);
+  return status.logs.find(({ uuid, state }) => uuid === line.log.uuid && state === 'live');
 }
 
 async function legsOf(mirror: LabelledMirror): Promise<readonly LegStatus[]> {
@@ -164,7 +152,7 @@ async function oldLeg(
 
 /**
  * The label that the new leg is to get. Null: the disk keeps the one that an earlier command gave it. The change
- * that a command has asked of a cluster outlives that command, and may be adding the disk under that id.
+ * that a command has asked for outlives that command, and may be adding the disk under that id.
  *
  * @throws CommandFailure if the disk cannot be a leg.
  */
@@ -189,7 +177,7 @@ async function fitLabel(
     );
   const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
   requireFit(device, { name, lengthSectors: label.lengthSectors, sectorBytes });
-  const mayBeJoining = own !== null && label.isClustered && isJoining(own, label, legs);
+  const mayBeJoining = own !== null && isJoining(own, label, legs);
   if (mayBeJoining) return null;
   // Without a witness, only its label shows that the mirror has not gone on with that leg alone.
   if (own !== null && absentOf(label, []).includes(own.leg))
@@ -211,8 +199,7 @@ async function applyChange(
   added: ProbedDevice | null,
   old: LegStatus | null,
 ): Promise<void> {
-  const { line, flags, connect, environment } = mirror;
-  if (!isClustered(line.log)) return withLockedTables(environment, () => reloadLocal(mirror, added, old));
+  const { line, flags, connect } = mirror;
   const params = {
     log: line.log.uuid,
     ...(added === null ? {} : { add: added.number }),
@@ -220,39 +207,7 @@ async function applyChange(
     loseWrites: flags.loseWrites === true,
   };
   await connect().request('legs', params, LEG_CHANGE_TIMEOUT_MS);
-}
-
-async function reloadLocal(
-  mirror: LabelledMirror,
-  added: ProbedDevice | null,
-  old: LegStatus | null,
-): Promise<void> {
-  const { name, environment } = mirror;
-  const device = await readMirror(name, environment);
-  const legs = await legsOf(mirror);
-  const [text = ''] = device.lines;
-  const letters =
-    parseMirrorStatus(await environment.dmsetup(['status', '--noflush', device.name]))?.legs ?? [];
-  const kept = legsIn(text).flatMap((place, i) => {
-    const leg = legs.find(({ deviceNumber, state }) => deviceNumber === place.device && state !== 'missing');
-    const isSource = leg?.state === 'complete' && letters[i]?.health === 'A';
-    return leg === undefined || leg.identity === old?.identity ? [] : { ...place, isSource };
-  });
-  const first = kept.find(({ isSource }) => isSource);
-  if (first === undefined) throw noSource(name);
-  const others = kept.filter((leg) => leg !== first);
-  if (added !== null) others.push({ ...first, device: added.number, isSource: false });
-  const places = withStaleSecond([first, ...others], ({ isSource }) => isSource);
-  if (places.length < 2) throw refusal(`${name} would have only one working leg`, ExitCode.NOT_DONE);
-  // Only a new log forgets a stale leg, and copies all written regions to a new leg.
-  const leaving = legs.find(({ identity, state }) => identity === old?.identity && state !== 'missing');
-  const isNew = added !== null || leaving?.state !== 'complete';
-  if (leaving?.identity != null) await outdateLeg(mirror.connect(), mirror.line.log.uuid, leaving.identity);
-  const line = parseMirrorLine(text) as MirrorLine;
-  const args = isNew ? [...line.log.args, 'sync'] : line.log.args;
-  const next = withLegs(formatMirrorLine({ ...line, log: { ...line.log, args } }), places, true);
-  if (!(await reloadDevice(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
-  await requireRecorded(mirror);
+  if (!isClustered(line.log)) await requireRecorded(mirror);
 }
 
 /** The operator must not take the old leg away while it may be the only one with the data. */

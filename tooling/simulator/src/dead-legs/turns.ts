@@ -1,3 +1,4 @@
+import { playsSeries } from '../excuses.js';
 import { DmsetupError } from './dmsetup.js';
 import type { Mapper } from './mapper.js';
 
@@ -10,6 +11,7 @@ export class Turns {
   readonly #mapper: Mapper;
   /** A daemon's lock ends with it, though its last command goes on. */
   #holder: { readonly dead: boolean } | null = null;
+  #takers = 0;
   #daemonAtMs = 0;
   #breakOff: () => void = () => {};
 
@@ -50,11 +52,14 @@ export class Turns {
     return this.isOperatorAtWork || this.#holder?.dead === false;
   }
 
-  readonly lock = (daemon: { readonly dead: boolean }): (() => void) | null => {
-    if (this.#isLocked) return null;
-    this.#holder = daemon;
+  /** The takers of one process share the lock. Earlier series keep their course by taking turns. */
+  readonly lock = (taker: { readonly dead: boolean }): (() => void) | null => {
+    const isShared = this.#holder === taker && playsSeries(175);
+    if (this.#isLocked && !isShared) return null;
+    this.#takers = isShared ? this.#takers + 1 : 1;
+    this.#holder = taker;
     return () => {
-      this.#holder = null;
+      if (--this.#takers === 0) this.#holder = null;
     };
   };
 

@@ -657,9 +657,9 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a failed leg is replaced before it is stale on record',
     seed: 7_647_142,
     on: 'labels',
-    file: 'packages/mirrors/src/operations/labelled-legs.ts',
-    find: 'leaving?.identity != null',
-    replace: "leaving?.state === 'complete'",
+    file: 'packages/daemon/src/table-changes/table-changes.ts',
+    find: 'plan.leaving !== null',
+    replace: 'plan.leaving !== null && isComplete(plan.leaving)',
   },
   {
     name: 'a table that is held after a lost state ends without a check',

@@ -113,9 +113,9 @@ export const SETTLED_LATER = change(
 );
 
 export const WITHOUT_OUTDATE = change(
-  'mirrors/src/operations/labelled-legs.ts',
-  'if (leaving?.identity != null)',
-  'if (false)',
+  'daemon/src/table-changes/table-changes.ts',
+  'plan.leaving !== null',
+  'false',
 );
 
 export const WITHOUT_VERDICT = change(
@@ -226,9 +226,9 @@ export const STALE_LEGS_LAST = [
   change('daemon/src/logs/held-table-queries.ts', '[legReadNext(this.#seen)', '[0'),
   change('daemon/src/logs/held-table-check.ts', '&& !isInherited', '&& false'),
   change(
-    'mirrors/src/operations/labelled-legs.ts',
-    "old?.identity && state !== 'missing'",
-    "old?.identity && state === 'complete'",
+    'daemon/src/table-changes/table-changes.ts',
+    '(await mirror.leaving',
+    'isComplete(plan.leaving) && (await mirror.leaving',
   ),
   change('tooling/simulator/src/labels/world.ts', 'new Harm(true)', 'new Harm(parameters.clustered)'),
   change(

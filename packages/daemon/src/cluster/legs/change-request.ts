@@ -2,7 +2,7 @@ import { errorText, POLL_MS, pollFor } from '@dmlog/base';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import { type LegChangeRequest, planChange, reachOf, sharedLeg } from '@dmlog/legs/internal';
 import type { LegSearch } from '../../failover/leg-search.js';
-import type { SharedLegChange } from '../../requests/served.js';
+import type { LegChange } from '../../requests/served.js';
 import type { LegCoordinator } from './leg-coordinator.js';
 import type { NodeDevices } from './node-devices.js';
 
@@ -17,11 +17,9 @@ export interface ChangeCoordinator
  */
 export async function changeSharedLegs(
   coordinator: ChangeCoordinator,
-  change: SharedLegChange,
+  change: LegChange,
 ): Promise<string | null> {
   const { add, first, remove = null, loseWrites: force } = change;
-  if (first !== undefined && (add !== undefined || remove !== null))
-    return 'first cannot be combined with add or remove';
   const [older] = [...coordinator.reports].find(([, { mismatches }]) => mismatches === undefined) ?? [];
   if (change.isNew === true && older !== undefined)
     return `clusterd of node ${older} is older, and would copy only what the missing leg lacks: upgrade it first`;

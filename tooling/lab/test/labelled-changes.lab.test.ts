@@ -1,0 +1,53 @@
+import { describe, expect, it } from 'vitest';
+import { DATA_AT, duringReload } from './labelled-rig.js';
+import { SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+import { BLOCK, bootWrapped, WRITE } from './wrapped-legs.js';
+
+const lab = useLab();
+
+const REPLACE_B = 'leg replace m /dev/mapper/b /dev/mapper/c --no-wait';
+
+describe('the daemon changes a labelled mirror', () => {
+  it('only if a leg that stays passes a test, and also if the command is killed', async () => {
+    const { rig, machine, legs } = await bootWrapped(lab(), ['a', 'b'], 'leave', ['c']);
+    await machine.run(`${WRITE} conv=fsync`);
+    await rig.ctl('flush m');
+    await rig.kill('a');
+    expect((await rig.ctl(REPLACE_B, false)).stderr).toContain(
+      'no leg that would stay has all data and works',
+    );
+    await machine.run(`${WRITE} seek=1 conv=fsync`);
+    await rig.becomes('complete', 'missing');
+    await rig.heal('a');
+    await rig.becomes('complete', 'complete');
+
+    await duringReload(machine, REPLACE_B, (pid) => machine.run(`kill -9 ${pid}`));
+    const both = Buffer.concat([BLOCK, BLOCK]);
+    await expect.poll(() => legs[2]?.read(DATA_AT, both.length).equals(both), SLOW).toBe(true);
+    await rig.ctl(REPLACE_B);
+    await rig.becomes('complete', 'complete');
+    await machine.run('dmsetup remove --retry b');
+    await machine.powerCut();
+  });
+
+  it('with deadLegs = "hold": ends the wait of writes for a dead leg, and repairs from the second leg', async () => {
+    const { rig, machine, legs } = await bootWrapped(lab(), ['a', 'b'], 'hold', ['c']);
+    const haveBlock = () => legs.map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK));
+    await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=4k count=1 oflag=direct');
+    await rig.kill('b');
+    const write = machine.run(`${WRITE} conv=fsync`, { timeoutMs: SLOW.timeout });
+    const status = async () => (await machine.run('dmsetup status --noflush m-dmlog-writes')).stdout;
+    await expect.poll(status, SLOW).toMatch(/ A[DF] /);
+    await rig.ctl(REPLACE_B);
+    await write;
+    await rig.ctl('wait m');
+    expect(haveBlock()).toEqual([true, false, true]);
+
+    await rig.ctl('flush m');
+    legs[0]?.write(DATA_AT, Buffer.alloc(BLOCK.length));
+    await rig.ctl('scrub m --rate max --repair /dev/mapper/c');
+    expect(haveBlock()).toEqual([true, false, true]);
+    await machine.powerCut();
+  });
+});
