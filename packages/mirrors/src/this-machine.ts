@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { withTimeout } from '@dmlog/base';
 import { blockFacts } from '@dmlog/block-device';
-import { whyNotLeg } from '@dmlog/block-device/internal';
-import { dmsetup } from '@dmlog/device-mapper';
+import { canRead, whyNotLeg } from '@dmlog/block-device/internal';
+import { dmsetup, type TableLeg } from '@dmlog/device-mapper';
 import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
 import { nodeOf, probeSystemDevice } from './devices/block-device.js';
 import { openDevice } from './devices/image-source.js';
@@ -36,6 +36,11 @@ export async function detachedReader(number: string): Promise<ReadableDevice> {
   return { sizeBytes, blockBytes: logicalBlockBytes, read };
 }
 
+async function isLegReadable({ device, offsetSectors }: TableLeg): Promise<boolean> {
+  const reading = canRead(device, offsetSectors).catch(() => false);
+  return (await withTimeout(reading, READ_MS_MAX)) === true;
+}
+
 /** This machine's devices, without output. */
 export function thisMachine(signal: AbortSignal): MirrorEnvironment {
   return {
@@ -48,6 +53,7 @@ export function thisMachine(signal: AbortSignal): MirrorEnvironment {
     lookAtDevice: probeSystemDevice,
     sampleLegs,
     whyNotLeg,
+    isLegReadable,
     isLogServed,
     clusterName,
     openLogDevice: openDevice,

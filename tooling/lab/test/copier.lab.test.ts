@@ -194,6 +194,16 @@ describe('leg replace', () => {
     await rig.becomes('a b in sync');
     expect(legsEqual(disks.a, disks.b)).toBe(true);
   });
+
+  it('keeps the old leg if the other has died unnoticed', async () => {
+    await whole('a', 'b');
+    await rig.ctl('flush m');
+    await rig.kill('a');
+    const { stderr } = await rig.ctl('leg replace m /dev/mapper/b /dev/mapper/c --force --no-wait', false);
+    expect(stderr).toContain('/dev/mapper/a cannot be read');
+    await rig.heal('a');
+    expect(await rig.look()).toBe('a b in sync');
+  });
 });
 
 it('a scrub goes on where it was stopped, and rewrites the bad sectors of each leg', async () => {

@@ -65,7 +65,10 @@ export class TableChanges {
     });
   }
 
-  /** The complete legs that pass a test. An idle mirror does not notice a dead leg (rule: the survivor proves that it works). */
+  /**
+   * The complete legs that pass a test. An idle mirror does not notice a dead leg (rule: the survivor proves
+   * that it works).
+   */
   async #testLegs({ mirror, legs }: LiveTable, leaving: string | undefined): Promise<Leg[]> {
     const staying = legs.used.filter((leg) => isComplete(leg) && leg.id !== leaving);
     const fails = await Promise.all(
@@ -137,7 +140,10 @@ const edit = (line: string, change: (mirror: MirrorLine) => Partial<MirrorLine>)
 const withNewLog = (line: string): string =>
   edit(line, ({ log }) => ({ log: { ...log, args: [...log.args, 'sync'] } }));
 
-/** The log changes the labels when the longer table begins. The kernel refuses a table with a leg that is too small. */
+/**
+ * The log changes the labels when the longer table begins. The kernel refuses a table with a leg that is too
+ * small.
+ */
 async function grow(table: LiveTable, sectors: number): Promise<void> {
   const { legs, mirror } = table;
   if (sectors <= mirror.sectors) return;

@@ -11,13 +11,16 @@ export interface LocalChange {
   readonly used: readonly Leg[];
   /** The leg that the live table has, and the next one lacks. */
   readonly leaving: Leg | null;
-  /** The table has to say `sync`. Only a new log forgets a stale leg, and copies all written regions to a new leg. */
+  /**
+   * The table has to say `sync`. Only a new log forgets a stale leg, and copies all written regions to a new
+   * leg.
+   */
   readonly needsNewLog: boolean;
 }
 
 /**
- * Null: the legs are as requested. A string: the reason for a refusal. A failed leg does not put the request off, as it
- * does in a cluster: without failover, the request is what removes that leg.
+ * Null: the legs are as requested. A string: the reason for a refusal. A failed leg does not put the request
+ * off, as it does in a cluster: without failover, the request is what removes that leg.
  *
  * @param unsound the ids of legs that must not be the source, whatever the record says.
  */

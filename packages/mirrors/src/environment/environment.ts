@@ -8,7 +8,7 @@ import {
   SYSTEM_ROOTS,
 } from '@dmlog/block-device/internal';
 import type { Display } from '@dmlog/control';
-import type { Dmsetup } from '@dmlog/device-mapper';
+import type { Dmsetup, TableLeg } from '@dmlog/device-mapper';
 import type { ImageRecord } from '@dmlog/log';
 import type { SavedLegs } from '@dmlog/log/internal';
 import type { TypedDevice } from '../devices/block-device.js';
@@ -36,6 +36,8 @@ export interface MirrorEnvironment {
   readonly lookAtDevice?: (path: string) => Promise<TypedDevice>;
   /** The daemons' own check of a disk that has the id of a missing leg. Absent: it is not made. */
   readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
+  /** Whether a leg of a live mirror answers a read. Absent: only the kernel's letters tell. Never rejects. */
+  readonly isLegReadable?: (leg: TableLeg) => Promise<boolean>;
   /** Whether some node serves the clustered log of this uuid. Null or absent: unknown. */
   readonly isLogServed?: (uuid: string) => Promise<boolean | null>;
   /** The name of this node's cluster. Empty or absent: it has none, or that is unknown. */

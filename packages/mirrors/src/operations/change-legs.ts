@@ -18,7 +18,7 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { isUp, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { updateUdevRules } from '../udev/hide.js';
-import { adjustLive } from './adjust.js';
+import { adjustLive } from './adjust-legs.js';
 import type { DryRun } from './create.js';
 import { changeLabelledLegs } from './labelled-legs.js';
 import { changeSharedLegs } from './shared-legs.js';
