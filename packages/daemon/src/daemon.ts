@@ -457,7 +457,7 @@ class Daemon implements RunningDaemon {
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       labelVersion: LABEL_VERSION,
       growsLabels: true,
-      changesLabelled: true,
+      changesLegs: true,
       guardsFirstWrites: true,
       copiesLogs: true,
       refusals: [...this.#constructs.refusals.list],

@@ -68,6 +68,7 @@ export {
   recordedOf,
   sharedOf,
   staleInTable,
+  withForgettable,
   withStaleKept,
   withStaleOf,
 } from './failover/record.js';

@@ -51,3 +51,33 @@ describe('the daemon changes a labelled mirror', () => {
     await machine.powerCut();
   });
 });
+
+it.for(['labelled', 'bare'])('a %s mirror gives up a dead third leg without a full copy', async (kind) => {
+  const { rig, machine, legs } = await bootWrapped(lab(), [], 'leave', ['a', 'b', 'c', 'log']);
+  const [a, b, c, log] = ['a', 'b', 'c', 'log'].map((name) => `/dev/mapper/${name}`);
+  await machine.run('for leg in a b c; do dmsetup rename $leg --setuuid LEG-$leg; done');
+  const bare = `mirror create m --leg ${a} --leg ${b} --leg ${c} --log ${log}`;
+  await rig.ctl(kind === 'bare' ? bare : `create m ${a} ${b} ${c}`);
+  await rig.ctl('wait m');
+  await machine.run(`${WRITE} seek=2048 conv=fsync`);
+  await rig.ctl('flush m');
+  await rig.kill('c');
+  await machine.run(`${WRITE} conv=fsync`);
+  await rig.becomes('complete', 'complete', 'missing');
+  // A copy of this clean region would undo that.
+  const at = (kind === 'bare' ? 0 : DATA_AT) + 2048 * BLOCK.length;
+  legs[1]?.write(at, Buffer.alloc(BLOCK.length));
+  await rig.ctl(`leg remove m ${c}`);
+  await rig.ctl('wait m');
+  await rig.becomes('complete', 'complete');
+  await rig.ctl('flush m');
+  expect((await rig.daemon.status()).logs[0]).toMatchObject({ dirtyCount: 0 });
+  expect([0, 1].map((i) => legs[i]?.read(at, BLOCK.length).equals(BLOCK))).toEqual([true, false]);
+
+  legs[1]?.write(at, BLOCK);
+  await rig.heal('c');
+  await rig.ctl(`leg add m ${c} --force`);
+  await rig.becomes('complete', 'complete', 'complete');
+  expect((await rig.ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
+  await machine.powerCut();
+});

@@ -9,7 +9,7 @@ export const BLOCK = Buffer.from('y\n'.repeat(2048));
 /** Writes {@link BLOCK} to the start of the mirror. */
 export const WRITE = 'yes | dd of=/dev/mapper/m bs=4k count=1 iflag=fullblock oflag=direct';
 
-/** Each leg and spare is `/dev/mapper/<name>`. `beforeDmsetup` can stop the daemon's commands, too. */
+/** Each leg and spare is `/dev/mapper/<name>`. Without legs there is no mirror yet. `beforeDmsetup` can stop the daemon's commands, too. */
 export async function bootWrapped(
   lab: Lab,
   used: readonly string[],
@@ -25,7 +25,7 @@ export async function bootWrapped(
   const rig = new LabelledRig(machine, await startSingled(machine, { args, env }), disks);
   onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
   await rig.wrap(...names);
-  await rig.ctl(`create m ${used.map((name) => `/dev/mapper/${name}`).join(' ')}`);
+  if (used.length > 0) await rig.ctl(`create m ${used.map((name) => `/dev/mapper/${name}`).join(' ')}`);
   const restart = async (): Promise<void> => {
     await rig.daemon.stop('SIGKILL');
     rig.daemon = await startSingled(machine, { args, env });

@@ -292,8 +292,8 @@ export const DaemonStatus = z.object({
   tendsSharedLegs: z.boolean().optional(),
   /** True: the daemon can grow a labelled mirror. */
   growsLabels: z.boolean().optional(),
-  /** True: the daemon changes the legs and the length of a local labelled mirror on request. */
-  changesLabelled: z.boolean().optional(),
+  /** True: the daemon changes the legs and the length of a local labelled mirror, and knows `forgetLeg`. */
+  changesLegs: z.boolean().optional(),
   /** True: the daemon lets no first write reach a labelled leg whose copy of the log has failed. */
   guardsFirstWrites: z.boolean().optional(),
   /** The newest version of labels that the daemon knows. Absent: it serves no labelled mirrors. */

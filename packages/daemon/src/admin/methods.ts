@@ -56,7 +56,7 @@ const LegsParams = z.strictObject({
   loseWrites: z.boolean().default(false),
 });
 const GrowParams = z.strictObject({ log: LogRef, sectors: z.number().int().min(1) });
-const OutdateParams = z.strictObject({ log: LogRef, leg: Identity });
+const LegParams = z.strictObject({ log: LogRef, leg: Identity });
 const RewrittenParams = z.strictObject({ log: LogRef, leg: DeviceNumber, sectors: z.number().int().min(1) });
 const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
 const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
@@ -79,7 +79,8 @@ export function operatorMethods(
     fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
     legs: (params) => changeLegs(daemon, checked(LegsParams, params)),
     grow: (params) => grow(daemon, checked(GrowParams, params)),
-    outdate: (params) => outdate(daemon, checked(OutdateParams, params)),
+    outdate: (params) => outdate(daemon, checked(LegParams, params)),
+    forgetLeg: (params) => forgetLeg(daemon, checked(LegParams, params)),
     sources: (params) => findSources(theLog(daemon, checked(LogParams, params).log)),
     forgetLost: (params) => forgetLost(daemon, theLog(daemon, checked(LogParams, params).log)),
     rewritten: (params) => countRewritten(daemon, checked(RewrittenParams, params)),
@@ -272,12 +273,21 @@ async function grow(daemon: DaemonAdmin, { log, sectors }: z.infer<typeof GrowPa
 }
 
 /** For an older dmlogctl, which loads the next table itself. */
-async function outdate(daemon: DaemonAdmin, { log, leg }: z.infer<typeof OutdateParams>): Promise<unknown> {
+async function outdate(daemon: DaemonAdmin, { log, leg }: z.infer<typeof LegParams>): Promise<unknown> {
   const served = theLog(daemon, log);
   if ((await served.outdate?.(leg)) === true) return {};
   throw new ControlError(
     'ERR_CONTROL_NOT_DONE',
     `the leg of ${namesOf([served])} cannot be recorded as stale: this requires a local labelled mirror whose log works, and another complete leg`,
+  );
+}
+
+async function forgetLeg(daemon: DaemonAdmin, { log, leg }: z.infer<typeof LegParams>): Promise<unknown> {
+  const served = theLog(daemon, log);
+  if ((await served.forgetLeg?.(leg)) === true) return {};
+  throw new ControlError(
+    'ERR_CONTROL_NOT_DONE',
+    `${namesOf([served])} cannot forget the leg ${leg}: this requires a missing leg of a local mirror whose log device works`,
   );
 }
 

@@ -1,3 +1,4 @@
+import { withForgettable } from '@dmlog/legs/internal';
 import type { DiskLog, RecordedLegs } from '@dmlog/log';
 import { isComplete, isCopying } from '@dmlog/log/internal';
 import type { WatchedMirror } from './watched-mirror.js';
@@ -48,14 +49,12 @@ export class LeavingLeg {
     if (recorded === null || !mirror.isLive) return false;
     const leaving = recorded.devices.find((leg) => leg.identity === identity && isComplete(leg));
     const staleSince = Math.floor(Date.now() / 1000);
-    // The next table forgets a new leg, where it would wait for any other stale one.
-    const devices = recorded.devices.map((leg) =>
-      leg === leaving ? { ...leg, staleSince, isNew: true } : leg,
-    );
+    const devices = recorded.devices.map((leg) => (leg === leaving ? { ...leg, staleSince } : leg));
     if (leaving !== undefined) this.#identity = mirror.isInSync ? identity : null;
     disk.hasLeavingLeg = true;
     this.restoreAfterCommand();
-    return mirror.record({ ...recorded, devices });
+    const outdated = { ...recorded, devices };
+    return mirror.record(withForgettable(outdated, identity) ?? outdated);
   }
 
   /** If the command ends without a reload, the leg has had every write. */

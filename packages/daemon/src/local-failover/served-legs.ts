@@ -1,5 +1,5 @@
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
-import { missingLegs, withFirstAlone, withStaleKept } from '@dmlog/legs/internal';
+import { missingLegs, withFirstAlone, withForgettable, withStaleKept } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -311,6 +311,14 @@ export class ServedLegs implements WatchedMirror {
     const { recorded } = this;
     if (recorded?.devices[0]?.staleSince !== null) return false;
     return this.record(withFirstAlone(recorded, Math.floor(Date.now() / 1000)));
+  }
+
+  /** Has the next table forget this missing leg. False: it is not missing, or no log device can record that. */
+  async forget(identity: string): Promise<boolean> {
+    const { recorded, logDevice } = this;
+    const isMissing = recorded !== null && missingLegs(recorded).some((leg) => leg.identity === identity);
+    const next = isMissing && logDevice !== null ? withForgettable(recorded, identity) : null;
+    return next !== null && this.record(next);
   }
 
   record(planned: RecordedLegs): Promise<boolean> {

@@ -418,6 +418,10 @@ export class ServedLog implements Served, IoTable {
     return this.mirrorLegs.leaving?.outdate(identity) ?? false;
   }
 
+  forgetLeg(identity: string): Promise<boolean> {
+    return this.mirrorLegs.forget(identity);
+  }
+
   pause(): void {
     this.#io.pause();
   }

@@ -236,6 +236,8 @@ export interface Served {
   findSources?(): Promise<readonly RecordedLeg[]>;
   /** See `LeavingLeg.outdate`. */
   outdate?(identity: string): Promise<boolean>;
+  /** See `ServedLegs.forget`. */
+  forgetLeg?(identity: string): Promise<boolean>;
   /**
    * No I/O begins until {@link resume}, because another process may be about to take over. I/O that becomes
    * due meanwhile begins at the resume.

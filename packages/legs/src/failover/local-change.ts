@@ -3,18 +3,15 @@
 import { isComplete } from '@dmlog/log/internal';
 import { withStaleSecond } from '../read-order.js';
 import { planChange } from './leg-changes.js';
-import { canSpare, idsOf, type Leg, type MirrorLegs, without } from './legs.js';
+import { canSpare, type Leg, type MirrorLegs, without } from './legs.js';
 import type { LegChangeRequest } from './reports.js';
 
 export interface LocalChange {
   /** In the order of the table. */
   readonly used: readonly Leg[];
-  /** The leg that the live table has, and the next one lacks. */
+  /** The leg that has to be on record as leaving before that table is loaded. */
   readonly leaving: Leg | null;
-  /**
-   * The table has to say `sync`. Only a new log forgets a stale leg, and copies all written regions to a new
-   * leg.
-   */
+  /** The table has to say `sync`, so that a new leg gets all written regions. Its log forgets all missing legs. */
   readonly needsNewLog: boolean;
 }
 
@@ -36,9 +33,8 @@ export function planLocalChange(
   const next = planChange({ ...legs, used }, { ...request, force: false });
   if (next === null || typeof next === 'string') return next;
   if (next.used.length < 2) return 'the mirror would have only one working leg';
-  const [leaving = null] = without(legs.used, next.used);
-  const forgetsStale =
-    idsOf(legs.missing).includes(remove ?? '') || (leaving !== null && !isComplete(leaving));
-  const needsNewLog = forgetsStale || without(next.used, legs.used).length > 0;
+  const needsNewLog = without(next.used, legs.used).length > 0;
+  const forgotten = needsNewLog ? [] : without(legs.missing, next.missing);
+  const [leaving = null] = [...without(legs.used, next.used), ...forgotten];
   return { used: withStaleSecond(next.used, isComplete), leaving, needsNewLog };
 }

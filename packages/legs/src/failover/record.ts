@@ -58,6 +58,16 @@ export function withStaleKept(next: RecordedLegs, current: RecordedLegs | null):
   return devices.some(isComplete) ? { ...next, devices } : null;
 }
 
+/**
+ * The record in which this stale leg counts as new. A table without such a leg forgets it, and waits for any other
+ * stale one. Null: no stale leg has this identity to itself.
+ */
+export function withForgettable(record: RecordedLegs, identity: string): RecordedLegs | null {
+  const leg = record.devices.find((one) => one.identity === identity && hasOwnIdentity(one, record.devices));
+  if (leg === undefined || isComplete(leg)) return null;
+  return { ...record, devices: record.devices.map((one) => (one === leg ? { ...one, isNew: true } : one)) };
+}
+
 /** Whether the record is that of a table with these legs. */
 export function describes(
   { devices, inTable }: RecordedLegs,

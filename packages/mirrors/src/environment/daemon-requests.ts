@@ -64,8 +64,8 @@ export const askingPermits = (run: Dmsetup, connect: () => Connection): Dmsetup 
   );
 
 /** @throws CommandFailure if the daemon is too old to change this labelled mirror. */
-export function requireChanges({ changesLabelled }: DaemonStatus, { log }: MirrorLine): void {
-  if (changesLabelled !== true && !isClustered(log))
+export function requireChanges({ changesLegs }: DaemonStatus, { log }: MirrorLine): void {
+  if (changesLegs !== true && !isClustered(log))
     throw refusal('the daemon is older: upgrade it first', ExitCode.NOT_DONE);
 }
 

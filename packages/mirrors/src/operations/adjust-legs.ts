@@ -17,7 +17,7 @@ import {
 } from '@dmlog/device-mapper';
 import { hasLogCopies, logDeviceOf, standInPath } from '@dmlog/device-mapper/internal';
 import { inReadOrder } from '@dmlog/legs/internal';
-import type { FoundLeg } from '@dmlog/log';
+import type { FoundLeg, RecordedLeg } from '@dmlog/log';
 import { isComplete, orderLegs, sourceFirst } from '@dmlog/log/internal';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { requireFit, requireRoom } from '../checks/device-fit.js';
@@ -65,6 +65,8 @@ export async function adjustLive(
   const live = legsIn(device.lines[0] as string);
   const plan = await planLegs(declaration, found, { live, typed }, environment);
   const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
+  const needsNewLog = plan.added.length > 0 || !(await canForget(plan.forgotten, mirror.log, connect));
+  const copy = needsNewLog ? ', and the first leg is copied in full' : '';
   const changes = [
     ...plan.added.map(({ path }) => `${path} is now a leg, and gets a full resync`),
     ...plan.returned.map(({ path }) => `${path} is a leg again, and gets the writes that it missed`),
@@ -72,7 +74,7 @@ export async function adjustLive(
       .map(({ device: number }) => nodeOfNumber(environment.sysfsRoot, number) ?? number)
       .filter((leg) => leg !== standInPath(name))
       .map((leg) => `${leg} is no longer a leg`),
-    ...plan.forgotten.map((leg) => `${leg} is no longer expected back, and the first leg is copied in full`),
+    ...plan.forgotten.map((leg) => `${leg.name} is no longer expected back${copy}`),
     ...(lengthSectors === Number(mirror.lengthSectors)
       ? []
       : [`it has ${lengthSectors} sectors instead of ${mirror.lengthSectors}`]),
@@ -98,9 +100,8 @@ export async function adjustLive(
   const staying = [...plan.kept.map((leg) => leg.found), ...(found.log === null ? [] : [found.log])];
   requireNewLegsDistinct([...plan.returned, ...plan.added], staying);
   if (flags.force !== true) for (const leg of plan.added) requireEmpty(leg, name);
-  // A new leg needs a full resync, whatever the log has. Only a new log forgets a missing leg.
-  const args =
-    plan.added.length + plan.forgotten.length === 0 ? mirror.log.args : [...mirror.log.args, 'sync'];
+  // A new leg needs a full resync, whatever the log has. A new log also forgets the missing legs.
+  const args = needsNewLog ? [...mirror.log.args, 'sync'] : mirror.log.args;
   const line = formatMirrorLine({
     ...mirror,
     lengthSectors: String(lengthSectors),
@@ -118,11 +119,36 @@ export async function adjustLive(
     environment.out(switchLines(device, await next()));
     return [];
   }
+  const forgetting: ChangeLines = async () => {
+    const lines = await next();
+    for (const { identity } of needsNewLog ? [] : plan.forgotten)
+      await connect().request('forgetLeg', { log: mirror.log.uuid, leg: identity });
+    return lines;
+  };
   await withLockedTables(environment, () =>
-    withHeldDisks([...plan.added, ...plan.returned], () => reloadIfUnchanged(device, next, environment)),
+    withHeldDisks([...plan.added, ...plan.returned], () =>
+      reloadIfUnchanged(device, forgetting, environment),
+    ),
   );
   if (device.name !== name) await untilGrown(name, lengthSectors, environment);
   return changes;
+}
+
+/** Whether the daemon can take these missing legs off its record. It knows them only by an identity of their own. */
+async function canForget(
+  legs: readonly RecordedLeg[],
+  log: TableLog,
+  connect: () => Connection,
+): Promise<boolean> {
+  if (legs.length === 0) return true;
+  const { status } =
+    (await connect()
+      .status()
+      .catch(() => null)) ?? {};
+  const live = status?.logs.find(({ uuid, state }) => uuid === log.uuid && state === 'live');
+  const isKnown = ({ identity }: RecordedLeg): boolean =>
+    identity !== null && live?.legs?.filter((leg) => leg.identity === identity).length === 1;
+  return status?.changesLegs === true && live?.logDevice != null && legs.every(isKnown);
 }
 
 /** @throws CommandFailure where the mirror has another table than the one that `next` was planned for. */
@@ -187,8 +213,8 @@ interface LegsPlan {
   /** Legs that come back. The log has the regions that they lack, and they hold the rest. */
   readonly returned: readonly ProbedDevice[];
   readonly removed: readonly TableLeg[];
-  /** Names of missing legs that are not declared any more. */
-  readonly forgotten: readonly string[];
+  /** Missing legs that are not declared any more. */
+  readonly forgotten: readonly RecordedLeg[];
 }
 
 async function planLegs(
@@ -232,8 +258,8 @@ async function planLegs(
   const isWaiting = others.length === 0 && declared.length < paths.length;
   const removed = isWaiting ? [] : live.filter(({ device }) => !kept.some((leg) => leg.device === device));
   const isWhole = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === paths.length;
-  const missing = isWhole ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
-  return { kept, added, returned, removed, forgotten: missing.map((leg) => leg.name) };
+  const forgotten = isWhole ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
+  return { kept, added, returned, removed, forgotten };
 }
 
 /**

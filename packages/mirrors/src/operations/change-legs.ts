@@ -1,8 +1,10 @@
+import { basename } from 'node:path';
 import { persistentName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { parseMirrorLine } from '@dmlog/device-mapper';
 import { isClustered, isLabelled } from '@dmlog/device-mapper/internal';
-import { liveDeclaration } from '../checks/declared-legs.js';
+import { missingLegs } from '@dmlog/legs/internal';
+import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import {
   declaredNames,
@@ -101,10 +103,11 @@ async function changeLocalLegs(
 
 /** @throws CommandFailure if the old device is not a leg, or too few legs would be left. */
 async function legsAfter(
-  { name, legs }: Declaration,
+  declaration: Declaration,
   change: LegChange,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
+  const { name, legs } = declaration;
   const orNull = (path: string): Promise<ProbedDevice | null> =>
     probeDevice(path, environment).catch(() => null);
   const devices = await Promise.all(legs.map(orNull));
@@ -121,12 +124,13 @@ async function legsAfter(
   const standIn = devices.findIndex((device) => device?.leg?.isStandIn === true);
   let at = -1;
   if (change.old !== undefined) {
-    const number = (await orNull(change.old))?.number ?? null;
+    const old = await orNull(change.old);
+    const number = old?.number ?? null;
     at = legs.findIndex((leg, i) => leg === change.old || (number !== null && numbers[i] === number));
     // The same command once more, after a power cut: the new leg is there, and the old one is not.
     if (at < 0 && placeOfNew >= 0 && standIn < 0) return [...legs];
     if (at < 0) at = standIn;
-    if (at < 0) {
+    if (at < 0 && !(await isUndeclaredMissing(change.old, old, declaration, environment))) {
       throw new CommandFailure(
         ExitCode.USAGE,
         `${change.old} is not a leg of ${name}: its legs are ${legs.join(', ')}; nothing was changed`,
@@ -146,5 +150,24 @@ async function legsAfter(
   throw new CommandFailure(
     ExitCode.USAGE,
     `${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>; a dead leg does not have to be removed first`,
+  );
+}
+
+/**
+ * Whether `word` means a missing leg that only the record lists, as in an undeclared mirror. A pulled disk is known by
+ * its name or identity.
+ */
+async function isUndeclaredMissing(
+  word: string,
+  device: ProbedDevice | null,
+  declaration: Declaration,
+  environment: MirrorEnvironment,
+): Promise<boolean> {
+  const { known } = await findDeclared(declaration, environment);
+  if (known === null || declaration.legs.length !== known.inTable) return false;
+  return missingLegs(known).some(({ name, identity }) =>
+    device === null
+      ? basename(word) === name || word === identity
+      : identity !== null && identity === device.leg?.identity,
   );
 }

@@ -62,7 +62,7 @@ export async function copyFrom(
   connection: Connection,
   environment: MirrorEnvironment,
 ): Promise<void> {
-  const { logs, changesLabelled } = (await connection.status()).status;
+  const { logs, changesLegs } = (await connection.status()).status;
   const live = logs.find((one) => one.uuid === uuid && one.state === 'live');
   // What is out of sync is copied from the first leg, too, and only the one that is first now has it.
   if (live === undefined || live.inSyncCount < live.regionCount) {
@@ -71,7 +71,7 @@ export async function copyFrom(
       `${name} is not in sync: wait until it is (dmlogctl wait ${shellQuote(name)}), then repair it; nothing was copied`,
     );
   }
-  if (live.cluster !== undefined || (labelled !== undefined && changesLabelled === true)) {
+  if (live.cluster !== undefined || (labelled !== undefined && changesLegs === true)) {
     // The daemon reloads the table, in a cluster on all nodes.
     await connection.request('legs', { log: uuid, first: leg }, LEG_CHANGE_TIMEOUT_MS);
     for (const runs of requestsFor(regions, SHARED_REGIONS_PER_REQUEST))
