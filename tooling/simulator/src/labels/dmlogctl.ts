@@ -146,14 +146,17 @@ export class Dmlogctl {
   /** The control socket. A daemon that dies does not answer. */
   readonly #connect = (): Connection => {
     const request = async (method: string, params: unknown, waitMs = 5000): Promise<unknown> => {
-      const { daemon } = this.#host;
+      const { daemon, changers } = this.#host;
       const running = daemon?.running;
       if (daemon == null || running == null)
         throw new ControlError('ERR_CONTROL_NOT_RUNNING', 'no daemon runs');
-      const ask = async (): Promise<unknown> =>
-        method === 'status' || running.operable === undefined
-          ? running.status()
-          : operatorMethods(running.operable, () => running.status())[method]?.(params as never);
+      const ask = async (): Promise<unknown> => {
+        if (method === 'status' || running.operable === undefined) return running.status();
+        const asking = operatorMethods(running.operable, () => running.status())[method]?.(params as never);
+        if (method !== 'legs' || this.#site.parameters.clustered) return asking;
+        changers.push(daemon);
+        return Promise.resolve(asking).finally(() => changers.splice(changers.indexOf(daemon), 1));
+      };
       const answer = new Promise((resolve, reject) => {
         const tell = (end: (result: unknown) => void) => (result: unknown) =>
           void this.#process.later(() => end(result));

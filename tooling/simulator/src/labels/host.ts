@@ -18,6 +18,8 @@ export class LabelHost extends Host {
   readonly diskIo: DiskIo;
   /** dmlogctl, while it runs. */
   command: DaemonProcess | null = null;
+  /** The daemons that are changing a local mirror's legs, once for each request. They outlive its command. */
+  readonly changers: DaemonProcess[] = [];
   /** The last `down`. */
   downCommand: DaemonProcess | null = null;
   /** Since the mirror was last seen whole. A daemon that begins while its only peer is cut off counts as well. */

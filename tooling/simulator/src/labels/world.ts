@@ -511,11 +511,12 @@ export class LabelWorld implements FaultSite {
     const mediaFault = this.#badSectors.left ?? this.#lostCaches.left;
     if (mediaFault !== null) return mediaFault;
     if (legs.length < parameters.legCount) return `the mirror has ${legs.length} legs`;
-    for (const { mapper, kernel, nodeId, command } of this.hosts) {
+    for (const { mapper, kernel, nodeId, command, changers } of this.hosts) {
       const { reads, table } = mapper;
       if (!mapper.isOpen) return `node ${nodeId} has no mirror`;
       if (mapper.isBusy || kernel.suspended || kernel.hasInactive || command !== null)
         return `node ${nodeId} exchanges its table`;
+      if (changers.some(({ dead }) => !dead)) return `the daemon of node ${nodeId} changes the legs`;
       if (kernel.live?.inSync !== true || kernel.live.legFailure) return `node ${nodeId} is not in sync`;
       for (const paths of [table?.paths ?? [], ...(reads === null ? [] : [reads.readable])]) {
         const out = legs.find((leg) => !leg.worksForAll || !paths.some(({ disk }) => disk === leg));
