@@ -1,5 +1,3 @@
-/** @module-tag long */
-
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
@@ -52,7 +50,9 @@ async function loseWrite(node: Rig): Promise<void> {
   await node.fail('a');
 }
 
-it('`up` does not hand out a bare table with a dropped leg, whose RESUME has found no daemon', async () => {
+it('`up` does not hand out a bare table with a dropped leg, whose RESUME has found no daemon', {
+  tags: 'long',
+}, async () => {
   const { cluster, writing, starting } = await boot(2);
   const run = (command: string, input = '') =>
     starting.machine.run(command, { input, timeoutMs: SLOW.timeout });
@@ -73,7 +73,9 @@ it('`up` does not hand out a bare table with a dropped leg, whose RESUME has fou
   await cluster.powerCut();
 });
 
-it('`up` has an idle node test the leg that has failed under it, with a write in its cache', async () => {
+it('`up` has an idle node test the leg that has failed under it, with a write in its cache', {
+  tags: 'long',
+}, async () => {
   const { cluster, writing, starting } = await boot(2);
   await loseWrite(writing);
 
@@ -83,7 +85,9 @@ it('`up` has an idle node test the leg that has failed under it, with a write in
   await cluster.powerCut();
 });
 
-it('`up` waits for a writing node without a daemon, under which a leg has lost its cache', async () => {
+it('`up` waits for a writing node without a daemon, under which a leg has lost its cache', {
+  tags: 'long',
+}, async () => {
   const { cluster, writing, starting } = await boot(3);
   await loseWrite(writing);
   await writing.singled.stop('SIGKILL');

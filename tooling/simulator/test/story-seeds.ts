@@ -761,6 +761,8 @@ export const STORY_SEEDS = [
   17_113_027_446,
   // After a lost state the live table and a loaded one reconnect at once.
   17_209_013_452,
-  // A node loses its state as it starts, while the others take a leg back.
-  17_210_015_296,
+  // The daemon replaces a leg after its command was killed, and the other leg dies in that reload.
+  17_507_114_012,
+  // A fenced node's cached write is lost with a pulled disk. Only a node whose load hangs holds that disk.
+  17_510_365_463,
 ];

@@ -144,9 +144,9 @@ export const CACHE_BUGS: readonly Mutation[] = [
     needs: ({ kind, legCount }) => kind === 'core' && legCount > 2,
   },
   {
-    ...change('daemon/src/cluster/legs/follower.ts', 'report.foreign === null;', 'false;'),
-    name: "take an outdated table for the operator's, though another node uses all legs",
-    seed: 17_210_015_296,
+    ...change('daemon/src/cluster/legs/follower.ts', ' && report.resumes !== true', ''),
+    name: 'let a node start while another ends its halt with a pulled disk',
+    seed: 17_510_365_463,
     on: 'all faults and shared dead legs',
   },
   {

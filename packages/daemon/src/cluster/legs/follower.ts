@@ -179,7 +179,8 @@ export class LegFollower {
       const { host, logger } = this.#init;
       logger.info({ uuid: host.uuid }, 'the mirror starts when the other nodes have checked their legs');
     }
-    report.checkedFor = checkedJoins(report, others, !hasWrites);
+    // The table that ends a halt may hold a disk that was pulled since, with the cached writes of a lost node.
+    report.checkedFor = checkedJoins(report, others, !hasWrites && report.resumes !== true);
   }
 
   /**
