@@ -39,9 +39,8 @@ describe('the daemon changes a labelled mirror', () => {
     const write = machine.run(`${WRITE} conv=fsync`, { timeoutMs: SLOW.timeout });
     const status = async () => (await machine.run('dmsetup status --noflush m-dmlog-writes')).stdout;
     await expect.poll(status, SLOW).toMatch(/ A[DF] /);
-    await rig.ctl(REPLACE_B);
+    await rig.ctl('leg replace m /dev/mapper/b /dev/mapper/c');
     await write;
-    await rig.ctl('wait m');
     expect(haveBlock()).toEqual([true, false, true]);
 
     await rig.ctl('flush m');

@@ -15,9 +15,9 @@ export async function bootWrapped(
   used: readonly string[],
   deadLegs: 'leave' | 'hold',
   spares: readonly string[] = [],
+  legs = [...used, ...spares].map(() => disk('16M')),
 ) {
   const names = [...used, ...spares];
-  const legs = names.map(() => disk('16M'));
   const disks = Object.fromEntries(legs.map((leg, i) => [names[i] as string, leg]));
   const machine = await lab.boot({ disks, modules: ['dm-delay', 'dm-flakey'] });
   const args = ['--log-level', 'info', '--dead-legs', deadLegs, '--lazy-clear-ms', '60000'];

@@ -37,7 +37,7 @@ const deviceArgument = (log: LogStatus, device: DeviceState | undefined): string
   shellQuote(device?.name ?? log.dmName ?? 'NAME');
 
 const FIRST_LEG =
-  'The first leg is copied to the others: if that one failed, load a table with a healthy leg first';
+  'The first leg is copied to the others: if that one failed, check with --dry-run that a healthy leg comes first';
 
 /** By their codes. The manual has a row for each, and the tests a case. */
 export const LOG_PROBLEMS = {

@@ -307,9 +307,9 @@ function countRewritten(
   return {};
 }
 
-async function findSources(served: Served): Promise<{ legs: string[] }> {
+async function findSources(served: Served): Promise<{ legs: string[]; devices: readonly string[] }> {
   const sources = (await served.findSources?.().catch(() => [])) ?? [];
-  return { legs: sources.flatMap(({ identity }) => identity ?? []) };
+  return { legs: sources.flatMap(({ identity }) => identity ?? []), devices: served.soundLegs ?? [] };
 }
 
 function trace(daemon: DaemonAdmin, { log, types }: z.infer<typeof TraceParams>): ControlStream {

@@ -9,7 +9,7 @@ import {
   ReplyKind,
   type SyncMode,
 } from '@dmlog/log';
-import type { ImageDoubt, ImageSubject } from '@dmlog/log/internal';
+import { type ImageDoubt, type ImageSubject, isComplete } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { type WriteCounters, writeCountersOf } from '../devices/earlier-writes.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
@@ -251,6 +251,32 @@ export class ServedLegs implements WatchedMirror {
   get previousLegs(): RecordedLegs | null {
     const previous = this.#init.previous();
     return previous?.recordedLegs ?? previous?.inheritedLegs ?? null;
+  }
+
+  /** A bare mirror with a disk log, whose legs are left to the operator. */
+  get #isOperators(): boolean {
+    return this.#disk !== null && this.labelled === undefined && this.failover === null && !this.#isLvms;
+  }
+
+  /**
+   * `major:minor` of the legs of such a mirror that have all acknowledged data, unless a letter says otherwise. None
+   * before it has been in sync: the kernel writes the first leg alone in regions that it has yet to copy.
+   */
+  get soundLegs(): string[] {
+    const { devices = [], inTable = 0 } = this.recorded ?? {};
+    const wasInSync = this.isInSync || this.syncCount.fullCounts > 0;
+    if (!this.#isOperators || !this.isLive || !wasInSync || this.acknowledgesFailed) return [];
+    const numbers = devices.slice(0, inTable).flatMap((leg) => (isComplete(leg) && leg.deviceNumber) || []);
+    return numbers.filter((number) => !this.failures.unsound.includes(number));
+  }
+
+  /**
+   * During the first RESUME of such a mirror: this table has another first leg than the previous one. A start in the
+   * declared order would copy over what its resync has on that leg alone.
+   */
+  hasOtherFirst({ devices }: ImageSubject): boolean {
+    const [before] = (this.#isOperators && this.previousLegs?.devices) || [];
+    return before !== undefined && devices !== undefined && before.deviceNumber !== devices[0]?.deviceNumber;
   }
 
   /** See `EndCheck.defers`. */

@@ -401,7 +401,7 @@ export class DeviceIo {
     const { uuid, logger, afterLoss, hasFailover } = this.#init;
     const next = hasFailover?.()
       ? 'The mirror gets another table, and what is in doubt is copied'
-      : `${afterLoss()}. The first leg of the table is copied to the others: where that is the one which failed, load a table that names another leg first`;
+      : `${afterLoss()}. The first leg of the next table is copied to the others. dmlogctl puts a healthy leg first if the mirror is local, is not LVM's, and has been in sync`;
     logger.error({ uuid, err: failure }, `A LEG MAY HAVE LOST WRITES: ${errorText(failure)}. ${next}`);
   }
 

@@ -113,8 +113,13 @@ export class ImageStart {
   }
 
   #begin(errno: number, subject: ImageSubject | null): void {
-    const { disk, labelled, savedMarks, step, onBegun, logger } = this.#table;
-    const known = subject && { ...subject, unlogged: savedMarks() };
+    const { disk, mirror, labelled, savedMarks, step, onBegun, logger } = this.#table;
+    const isReordered = subject !== null && !disk.hasLostState && mirror.hasOtherFirst(subject);
+    const known = subject && {
+      ...subject,
+      unlogged: savedMarks(),
+      ...(isReordered && { recordsResync: true }),
+    };
     const refused = step((effects) => (labelled ?? disk).imageRead(errno, effects, known));
     this.#isRecordDue = disk.awaitsRecord && disk.hasLostState;
     if (refused !== null) logger.error(this.#about, refused);

@@ -410,6 +410,10 @@ export class ServedLog implements Served, IoTable {
     return this.#disk !== null;
   }
 
+  get soundLegs(): readonly string[] {
+    return this.mirrorLegs.soundLegs;
+  }
+
   async findSources(): Promise<readonly RecordedLeg[]> {
     return this.store?.labelled?.findSources() ?? [];
   }

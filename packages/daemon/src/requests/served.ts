@@ -232,6 +232,8 @@ export interface Served {
    * log does not support this.
    */
   distrust?(from: number, to: number): boolean;
+  /** See `ServedLegs.soundLegs`. */
+  readonly soundLegs?: readonly string[];
   /** See `FoundLog.sources`. None unless the mirror is labelled and local. */
   findSources?(): Promise<readonly RecordedLeg[]>;
   /** See `LeavingLeg.outdate`. */

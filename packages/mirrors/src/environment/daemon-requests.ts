@@ -78,6 +78,17 @@ export const askSources = (connection: Connection, log?: string): Promise<string
     () => [],
   );
 
+const SoundLegs = z.object({ devices: z.array(z.string()) });
+
+/**
+ * `major:minor` of the legs that have all data unless a letter says otherwise, in a bare mirror without failover. None if
+ * the daemon cannot tell.
+ */
+export const askSoundLegs = (connect: () => Connection, log?: string): Promise<string[]> =>
+  Promise.resolve()
+    .then(async () => SoundLegs.parse(await connect().request('sources', { log })).devices)
+    .catch(() => []);
+
 export const unlessOlderDaemon = (error: { code?: unknown }): Promise<null> =>
   error.code === 'ERR_CONTROL_UNKNOWN_METHOD' ? Promise.resolve(null) : Promise.reject(error);
 

@@ -32,6 +32,7 @@ import type { Declaration } from '../declarations/schema.js';
 import { isKernelName } from '../declarations/schema.js';
 import type { ProbedDevice } from '../devices/block-device.js';
 import { withHeldDisks } from '../devices/held-disks.js';
+import { askSoundLegs } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { untilGrown } from '../tables/direct-reads.js';
@@ -110,7 +111,8 @@ export async function adjustLive(
   const dead = await deadLegs(plan.kept, environment);
   const next = async (): Promise<string[]> => {
     const isKept = (number: string): boolean => plan.kept.some(({ device }) => device === number);
-    const sources = (await sourcesOf(device.name, environment)).filter(isKept);
+    const sound = await askSoundLegs(connect, mirror.log.uuid);
+    const sources = (await sourcesOf(device.name, sound, environment)).filter(isKept);
     const alive = sources.filter((number) => !dead.includes(number));
     if (alive.length === 0 && sources.length > 0) throw deadSources(name, sources, environment);
     return [withLegs(line, inOrder(name, plan, found.known, alive), true)];
@@ -277,14 +279,23 @@ function knows(record: KnownLegs | null, { identity, deviceNumber, sequence }: F
 /**
  * The legs that may come first, by number: those that are alive, and while regions are copied the one that
  * they are copied from.
+ *
+ * @param sound see `askSoundLegs`. A failed write puts its region out of sync, and these legs have it all the same.
  */
-async function sourcesOf(name: string, { dmsetup }: MirrorEnvironment): Promise<readonly string[]> {
+async function sourcesOf(
+  name: string,
+  sound: readonly string[],
+  { dmsetup }: MirrorEnvironment,
+): Promise<readonly string[]> {
   const [line = ''] = parseLines(await dmsetup(['status', '--noflush', name]));
   const status = parseMirrorStatus(line);
   if (status === null)
     throw new CommandFailure(ExitCode.SYSTEM, `the kernel does not report the state of the legs of ${name}`);
-  const legs = status.inSync < status.regions ? status.legs.slice(0, 1) : status.legs;
-  return legs.flatMap(({ device, health }) => (health === 'A' ? device : []));
+  const aliveOf = (legs: typeof status.legs): string[] =>
+    legs.flatMap(({ device, health }) => (health === 'A' ? device : []));
+  const known = aliveOf(status.legs).filter((device) => sound.includes(device));
+  if (known.length > 0) return known;
+  return aliveOf(status.inSync < status.regions ? status.legs.slice(0, 1) : status.legs);
 }
 
 /**

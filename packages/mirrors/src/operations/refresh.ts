@@ -5,6 +5,7 @@ import {
   completeLegsFirst,
   hasLostWrites,
   legsIn,
+  parseLines,
   parseMirrorLine,
   parseMirrorStatus,
   type Reload,
@@ -24,7 +25,7 @@ import {
 import { withStaleSecond } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, shellQuote, switchLines } from '../common/shell-line.js';
-import { askSources, refusalOf } from '../environment/daemon-requests.js';
+import { askSoundLegs, askSources, refusalOf } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { namedLogs, requireQuorum } from '../tables/named-logs.js';
@@ -65,12 +66,13 @@ export async function refresh(
   const change: ChangeLines = async (lines, name) => {
     // The daemon may have changed the table while this command waited for the lock.
     const { logs } = (await connection.status()).status;
-    const ordered = await orderLabelled(
+    const bare = await orderBare(
       name,
       await completeLegsFirst(dmsetup, name, lines),
-      logs,
+      connection,
       environment,
     );
+    const ordered = await orderLabelled(name, bare, logs, environment);
     const next = await Promise.all(
       ordered.map((line) => {
         const log = liveLogOf(line, logs);
@@ -101,8 +103,30 @@ export async function refresh(
 }
 
 /**
- * The next table copies from its first leg, and a leg that has failed may have lost its cache. The operator
- * cannot reorder the legs of a labelled mirror by hand. The letters show the failures that the kernel has
+ * The next table copies from its first leg, and a leg that has failed may have lost its cache. Without failover no drop
+ * has put another leg first.
+ */
+async function orderBare(
+  name: string,
+  lines: readonly string[],
+  connection: Connection,
+  { dmsetup }: MirrorEnvironment,
+): Promise<readonly string[]> {
+  const ordered: string[] = [];
+  for (const [at, line] of lines.entries()) {
+    const log = parseMirrorLine(line)?.log;
+    const isBare = log?.type === 'disk' && !isLabelled(log);
+    const sound = isBare ? await askSoundLegs(() => connection, log.uuid) : [];
+    const status = sound.length === 0 ? '' : parseLines(await dmsetup(['status', '--noflush', name]))[at];
+    const letters = parseMirrorStatus(status ?? '')?.legs ?? [];
+    const places = letters.flatMap((leg, i) => (sound.includes(leg.device) && !hasLostWrites(leg) ? i : []));
+    ordered.push(withHealthyFirst(line, letters, places));
+  }
+  return ordered;
+}
+
+/**
+ * As {@link orderBare}. The operator cannot reorder the legs of a labelled mirror by hand. The letters show the failures that the kernel has
  * seen, and the record those that the daemon has seen.
  */
 async function orderLabelled(

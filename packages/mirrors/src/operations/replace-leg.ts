@@ -1,5 +1,11 @@
 import type { Connection } from '@dmlog/control';
-import { parseMirrorLine } from '@dmlog/device-mapper';
+import {
+  hasLostWrites,
+  type LiveDevice,
+  legsIn,
+  parseMirrorLine,
+  parseMirrorStatus,
+} from '@dmlog/device-mapper';
 import { isLabelled } from '@dmlog/device-mapper/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { liveDeclaration } from '../checks/declared-legs.js';
@@ -66,7 +72,7 @@ async function findReplacement(
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<Replacement | null> {
-  const [device, { number: added }, { status }, { lines }] = await Promise.all([
+  const [device, { number: added }, { status }, live] = await Promise.all([
     probeDevice(old, environment).catch(() => null),
     probeDevice(next, environment),
     connect().status(),
@@ -78,7 +84,7 @@ async function findReplacement(
   const legs = log?.legs ?? [];
   const present = legs.filter(({ state }) => state !== 'missing');
   // A leg of a labelled mirror may be given by its name in the status, or by its id.
-  const line = parseMirrorLine(lines[0] ?? '');
+  const line = parseMirrorLine(live.lines[0] ?? '');
   const isByName = device === null && line !== null && isLabelled(line.log);
   const leg = present.find((leg) =>
     isByName ? [leg.name, leg.identity].includes(old) : leg.deviceNumber === device?.number,
@@ -86,7 +92,20 @@ async function findReplacement(
   const leaving = leg?.state === 'complete' ? leg.deviceNumber : null;
   if (log === undefined || leaving === null || leaving === added) return null;
   if (log.deviceFaults?.some(({ device }) => device === leaving) === true) return null;
+  if (!(await works(leaving, live, environment))) return null;
   const hasBegun = present.some(({ deviceNumber }) => deviceNumber === added);
   const isPossible = hasBegun ? present.length > 2 : present.length > 1 && legs.length < RECORD_LEGS_MAX;
   return isPossible ? { uuid: log.uuid, leaving, added } : null;
+}
+
+/** Without failover a dead leg stays in the table, and complete on record. The copy would wait for it. */
+async function works(
+  deviceNumber: string,
+  { name, lines: [line = ''] }: LiveDevice,
+  { dmsetup, isLegReadable }: MirrorEnvironment,
+): Promise<boolean> {
+  const letters = parseMirrorStatus(await dmsetup(['status', '--noflush', name]))?.legs ?? [];
+  if (letters.some((leg) => leg.device === deviceNumber && hasLostWrites(leg))) return false;
+  const leg = legsIn(line).find(({ device }) => device === deviceNumber);
+  return leg === undefined || (await isLegReadable?.(leg)) !== false;
 }
