@@ -765,4 +765,6 @@ export const STORY_SEEDS = [
   17_507_114_012,
   // A fenced node's cached write is lost with a pulled disk. Only a node whose load hangs holds that disk.
   17_510_365_463,
+  // The log is in memory. A rebuild ends during the drop of a target that has lost its cache.
+  17_713_409_402,
 ];

@@ -175,6 +175,8 @@ export class TableStarts {
       if (!(await flushLeg(mirror, leg, this.#init.search.flush))) return;
     const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
     if (!mirror.isLive || !mirror.isInSync || !isUnchanged) return;
+    // Rule: a failed flush is not forgotten. That leg passes the next one.
+    if (mirror.failures.unflushed.length > 0) return;
     mirror.facts.recordWhole();
     await mirror.record(wholeLegs(legs));
   }

@@ -150,6 +150,12 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'all faults and shared dead legs',
   },
   {
+    ...change('daemon/src/local-failover/table-starts.ts', 'mirror.failures.unflushed.length > 0', 'false'),
+    name: "end a core log's rebuild after its target has failed a flush",
+    seed: 17_713_409_402,
+    on: 'dead log and dead legs',
+  },
+  {
     ...change('daemon/src/requests/image-owner.ts', 'if (isBeginning && (', 'if (false && ('),
     name: 'give the image to two tables that reconnect at once',
     seed: 17_209_013_452,
