@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Disk } from '../src/index.js';
+import { duringReload } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 import { BLOCK, bootWrapped, WRITE } from './wrapped-legs.js';
@@ -60,4 +61,15 @@ describe('with deadLegs = "hold", the failed first leg of a bare mirror', () => 
     expect(haveBlock()).toEqual([false, true, true]);
     await machine.powerCut();
   });
+});
+
+it('`leg replace` ends if the old leg dies and is held, and can be repeated', { tags: 'long' }, async () => {
+  const { rig, machine, legs } = await start();
+  const replace = 'leg replace m /dev/mapper/b /dev/mapper/c';
+  await machine.run(`${WRITE} conv=fsync`);
+  const { stderr } = await duringReload(machine, replace, () => rig.kill('b'));
+  expect(stderr).toContain('leg /dev/mapper/b');
+  await rig.ctl(replace);
+  expect(legs[2]?.read(0, BLOCK.length).equals(BLOCK)).toBe(true);
+  await machine.powerCut();
 });

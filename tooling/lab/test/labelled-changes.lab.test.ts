@@ -80,3 +80,21 @@ it.for(['labelled', 'bare'])('a %s mirror gives up a dead third leg without a fu
   expect((await rig.ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
   await machine.powerCut();
 });
+
+it('`convert` and a scrub end, if they meet a leg that has died unnoticed', async () => {
+  const { rig, machine } = await bootWrapped(lab(), [], 'leave', ['a', 'b', 'c', 'd', 'log']);
+  await machine.run('for leg in a b c d; do dmsetup rename $leg --setuuid LEG-$leg; done');
+  await rig.ctl('mirror create m --leg /dev/mapper/a --leg /dev/mapper/b --log /dev/mapper/log --size 8M');
+  await rig.ctl('wait m');
+  await machine.run(`${WRITE} conv=fsync`);
+  await rig.ctl('flush m');
+  await rig.kill('a');
+  await rig.ctl('convert m /dev/mapper/c /dev/mapper/d --timeout 60');
+  await rig.becomes('complete', 'complete');
+  await rig.ctl('flush m');
+  await rig.kill('c');
+  expect((await rig.ctl('scrub m --rate max', false)).stderr).toContain('no leg is left to copy to');
+  const { stdout } = await machine.run('dd if=/dev/mapper/m bs=4k count=1 iflag=direct');
+  expect(stdout).toBe(BLOCK.toString());
+  await machine.powerCut();
+});

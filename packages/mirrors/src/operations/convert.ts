@@ -79,7 +79,11 @@ export async function convertMirror(
     await withLockedTables(environment, () => addLegs(name, numbers, layout, environment));
     environment.out(`${name} is copied to ${paths.join(' and ')}\n`);
     try {
-      await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
+      // An old leg that has died meanwhile is not waited for.
+      for (const [at, added] of numbers.entries()) {
+        const quiet = at === 0 ? environment : { ...environment, out: () => {} };
+        await waitInSync(connect(), [line.log.uuid ?? name], { ...flags, added }, quiet);
+      }
       // The log gets another uuid, and those of inner devices come from it.
       await switchDirectPaths(name, false, environment);
       await withLockedTables(environment, async () =>

@@ -19,11 +19,13 @@ import { namedLogs } from '../tables/named-logs.js';
 import { changeLegs, type LegChange, type LegFlags } from './change-legs.js';
 import { waitInSync } from './wait.js';
 
-/** A replacement whose old leg works. Legs are named by `major:minor`. */
+/** A replacement whose old leg works, or that has begun. Legs are named by `major:minor`. */
 interface Replacement {
   readonly uuid: string;
   readonly leaving: string;
   readonly added: string;
+  /** The old leg has died, or lacks data. */
+  readonly isUseless: boolean;
 }
 
 /**
@@ -46,6 +48,10 @@ export async function changeLegsInSteps(
     return changeLegs(name, change, flags, connect, environment);
   const { uuid, leaving, added } = replacement;
   await requireNotLvm(name, 'replace', environment);
+  if (replacement.isUseless) {
+    const code = await changeLegs(name, { old }, flags, connect, environment);
+    return flags.dryRun === true ? code : waitInSync(connect(), [uuid], { ...flags, added }, environment);
+  }
   // Repeated too: the earlier command may have ended before it declared the new leg.
   const code = await changeLegs(name, { new: next }, { ...flags, wait: false }, connect, environment);
   if (flags.dryRun === true) {
@@ -89,13 +95,13 @@ async function findReplacement(
   const leg = present.find((leg) =>
     isByName ? [leg.name, leg.identity].includes(old) : leg.deviceNumber === device?.number,
   );
-  const leaving = leg?.state === 'complete' ? leg.deviceNumber : null;
+  const leaving = leg?.deviceNumber ?? null;
   if (log === undefined || leaving === null || leaving === added) return null;
   if (log.deviceFaults?.some(({ device }) => device === leaving) === true) return null;
-  if (!(await works(leaving, live, environment))) return null;
   const hasBegun = present.some(({ deviceNumber }) => deviceNumber === added);
   const isPossible = hasBegun ? present.length > 2 : present.length > 1 && legs.length < RECORD_LEGS_MAX;
-  return isPossible ? { uuid: log.uuid, leaving, added } : null;
+  const isUseless = leg?.state !== 'complete' || !(await works(leaving, live, environment));
+  return isPossible && (hasBegun || !isUseless) ? { uuid: log.uuid, leaving, added, isUseless } : null;
 }
 
 /** Without failover a dead leg stays in the table, and complete on record. The copy would wait for it. */

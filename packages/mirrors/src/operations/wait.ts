@@ -47,6 +47,7 @@ export async function waitInSync(
   const until = performance.now() + timeout * 1000;
   const line = new ProgressLine(out, display);
   let stoppedPolls = 0;
+  let failedPolls = 0;
   let lost: readonly DeviceTrouble[] = [];
   try {
     for (let poll = 0; ; poll++) {
@@ -56,10 +57,15 @@ export async function waitInSync(
       const waiting = logs.filter((log) => !isInSync(log, goal));
       if (poll % POLLS_PER_LEG_CHECK === 0 || waiting.length === 0) {
         const mirrors = await mirrorsOf(environment, all, uuids, waiting.length === 0);
+        failedPolls = mirrors.some((mirror) => legTrouble(mirror) != null)
+          ? failedPolls + POLLS_PER_LEG_CHECK
+          : 0;
+        // Without failover the leaving leg stays, and stops the copy.
+        const ignored = failedPolls > FAILOVER_POLLS ? undefined : leaving;
         requireLegs(
           mirrors.map((mirror) => ({
             ...mirror,
-            legs: mirror.legs.filter(({ device }) => device !== leaving),
+            legs: mirror.legs.filter(({ device }) => device !== ignored),
           })),
         );
       }

@@ -2,6 +2,7 @@ import { errorText, POLL_MS, pollFor } from '@dmlog/base';
 import { cloneBitmap, type RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
+import { missingOf } from '@dmlog/control/internal';
 import type { MirrorLine } from '@dmlog/device-mapper';
 import { legsIn, parseMirrorLine, reloadDevice } from '@dmlog/device-mapper';
 import { withLegFirst } from '@dmlog/device-mapper/internal';
@@ -155,6 +156,12 @@ async function untilCopied(
     const log = logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (log !== undefined && log.inSyncCount === log.regionCount) return true;
     requireResyncs(log === undefined ? [] : [log]);
+    const missing = log === undefined ? [] : missingOf(log);
+    if (missing.length > 0 && log?.legs?.length === missing.length + 1)
+      throw new CommandFailure(
+        ExitCode.NOT_DONE,
+        `leg ${missing.map(({ name }) => name).join(' and ')} has failed, so no leg is left to copy to: see dmlogctl status`,
+      );
     return undefined;
   };
   if (!(await pollFor(isCopied, Number.POSITIVE_INFINITY, { pollMs: POLL_MS.progress, signal })))
