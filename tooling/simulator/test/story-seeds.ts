@@ -767,4 +767,6 @@ export const STORY_SEEDS = [
   17_510_365_463,
   // The log is in memory. A rebuild ends during the drop of a target that has lost its cache.
   17_713_409_402,
+  // A founder removes its table with a stale first leg, and then joins a node that cannot read the log.
+  17_804_337_475,
 ];

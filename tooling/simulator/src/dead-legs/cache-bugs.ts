@@ -156,6 +156,12 @@ export const CACHE_BUGS: readonly Mutation[] = [
     on: 'dead log and dead legs',
   },
   {
+    ...change('daemon/src/cluster/legs/follower.ts', 'this.isRemoved = table === null;', ''),
+    name: 'let a table that is being removed copy, while no node knows the legs',
+    seed: 17_804_337_475,
+    on: 'dead log and shared dead legs',
+  },
+  {
     ...change('daemon/src/requests/image-owner.ts', 'if (isBeginning && (', 'if (false && ('),
     name: 'give the image to two tables that reconnect at once',
     seed: 17_209_013_452,

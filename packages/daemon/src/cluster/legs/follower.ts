@@ -52,7 +52,10 @@ interface FollowerInit {
   readonly onChange: () => void;
   /** Resolves when no read of the mirror reaches a leg directly. */
   readonly stopDirectReads?: () => Promise<void>;
-  /** The reports of the other nodes that a halt waits for, or only of those that may have written. Absent: none. */
+  /**
+   * The reports of the other nodes that a halt waits for, or only of those that may have written. Absent:
+   * none.
+   */
   readonly peerReports?: (onlyWriters?: boolean) => readonly (Report | undefined)[];
   /** See `UnknownKernels.awaited`. Absent: none. */
   readonly awaited?: () => readonly number[];
@@ -65,8 +68,8 @@ const pulledOf = ({ legs }: SeenTable): string[] =>
   legs.flatMap(({ identity, isPulled }) => (isPulled === true ? (identity ?? []) : []));
 
 /**
- * An operator may have taken a leg out by hand, which the record still calls complete. If another node uses that leg,
- * the table is only outdated.
+ * An operator may have taken a leg out by hand, which the record still calls complete. If another node uses
+ * that leg, the table is only outdated.
  */
 const mayBeReduced = (
   { device, legs, repeatsLeg }: SeenTable,
@@ -90,6 +93,11 @@ export class LegFollower {
   isScreened = false;
   /** The device is being removed, as its table has the wrong legs. */
   isRefused = false;
+  /**
+   * The device was removed before its RESUME was answered. Its kernel would copy from a leg that nobody has
+   * checked.
+   */
+  isRemoved = false;
   /** Why the mirror stays suspended on this node. */
   whySuspended: string | null = null;
   readonly #init: FollowerInit;
@@ -147,7 +155,9 @@ export class LegFollower {
     return holdsReconnect(this.#stateFacts, directive);
   }
 
-  /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
+  /**
+   * The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped.
+   */
   reloaded(isRetry: boolean): void {
     this.#isSeen = false;
     this.#hasPulled = false;
@@ -179,7 +189,8 @@ export class LegFollower {
       const { host, logger } = this.#init;
       logger.info({ uuid: host.uuid }, 'the mirror starts when the other nodes have checked their legs');
     }
-    // The table that ends a halt may hold a disk that was pulled since, with the cached writes of a lost node.
+    // The table that ends a halt may hold a disk that was pulled since, with the cached writes of a lost
+    // node.
     report.checkedFor = checkedJoins(report, others, !hasWrites && report.resumes !== true);
   }
 
@@ -242,17 +253,18 @@ export class LegFollower {
   }
 
   /**
-   * Checks a first table while no directive names legs. If the other nodes follow no directives, they have all legs,
-   * and a table that lacks one must not join them.
+   * Checks a first table while no directive names legs. If the other nodes follow no directives, they have
+   * all legs, and a table that lacks one must not join them.
    *
    * @param isUnread see `Directive.isUnread`. Any leg that failover could have dropped may be stale then.
    */
   async screen(isUnread: boolean): Promise<undefined> {
     const { table: own } = this.#init;
-    const table = await own.read({ identities: [], wasVerified: false }).catch(() => null);
+    const table = await own.read({ identities: [], wasVerified: false }).catch(() => undefined);
+    this.isRemoved = table === null;
     const mayBeStale =
       isUnread && table?.whyUnsupported === null && table.legs.some(({ identity }) => identity !== null);
-    if (table !== null && (mayBeStale || table.repeatsLeg)) {
+    if (table != null && (mayBeStale || table.repeatsLeg)) {
       const why = mayBeStale
         ? 'its log device has failed, and no node knows which legs are stale. Repair that device'
         : 'it lacks a leg that the other nodes use';
@@ -262,7 +274,9 @@ export class LegFollower {
     this.isScreened = true;
   }
 
-  /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
+  /**
+   * A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins.
+   */
   async #admit(table: SeenTable, legs: MirrorLegs, toDrop: Leg[]): Promise<void> {
     const fit = fitOf(table, legs);
     this.#admissions++;
@@ -278,7 +292,10 @@ export class LegFollower {
     this.#retryAtMs = 0;
   }
 
-  /** A table with none of the group's legs may lead to them by other devices, or name disks that were replaced. */
+  /**
+   * A table with none of the group's legs may lead to them by other devices, or name disks that were
+   * replaced.
+   */
   async #isOfOtherDisks({ repeatsLeg }: SeenTable, { used, missing }: MirrorLegs): Promise<boolean> {
     return missing.length > 0 || repeatsLeg || this.#init.table.legs.hasUnused(used);
   }
@@ -362,8 +379,8 @@ export class LegFollower {
     { off, obstacle }: Directive,
   ): Promise<void> {
     const { host, table: own } = this.#init;
-    // First, because other nodes may be about to reload with such a disk, which is plugged again. Pulled legs are
-    // recorded only once, because a table that stays outlives the leg's return.
+    // First, because other nodes may be about to reload with such a disk, which is plugged again. Pulled legs
+    // are recorded only once, because a table that stays outlives the leg's return.
     const pulled = pulledOf(table);
     if (!this.#hasPulled) this.reporter.recordFailed(pulled, pulled);
     this.#hasPulled ||= pulled.length > 0;
@@ -379,7 +396,8 @@ export class LegFollower {
     const unreachable = [...new Set([...(await this.reporter.probe(legs.used)), ...toDrop])];
     if (unreachable.length > 0 && this.state.isHalted) await own.clearInactive(table);
     if (unreachable.length > 0) return this.#awaitPaths(table, legs, unreachable);
-    // A failed leg that works again may have lost its cache too. Its drop is only put off, as for a hand-over.
+    // A failed leg that works again may have lost its cache too. Its drop is only put off, as for a
+    // hand-over.
     const isDropDue = off === null && obstacle?.isLasting !== true;
     const failed = isDropDue ? dueToDrop(legs, [...reports, this.report]) : [];
     if (failed.length > 0) return this.#awaitDrop(table, failed, obstacle);
@@ -407,7 +425,9 @@ export class LegFollower {
     this.#keep(keyOf(legs), false);
   }
 
-  /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
+  /**
+   * A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name.
+   */
   async #replug(table: SeenTable, legs: MirrorLegs): Promise<void> {
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     if ((await this.reporter.probe(legs.used)).length > 0) return;

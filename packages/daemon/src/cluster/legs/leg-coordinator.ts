@@ -94,8 +94,6 @@ export class LegCoordinator {
   readonly #machine: LegMachine;
   #leader: LegLeader | null = null;
   #log: { readonly fails: boolean; readonly agreed: MirrorLegs | null } = { fails: false, agreed: null };
-  /** The device was removed before its RESUME was answered. Its legs cannot be determined. */
-  #isRemoved = false;
   #probeAtMs = 0;
   #isClosed = false;
   /** What the last update saw. */
@@ -426,7 +424,7 @@ export class LegCoordinator {
     controls.defersWork = directive === null && follower.state.followed !== null;
     const isOther = key !== null && (follower.state.followed ?? key) !== key;
     const lacksSource = !controls.copiesByDaemon && losesFirst(directive, this.#allReports);
-    if (follower.isRefused || this.#isRemoved || isOther || lacksSource) controls.recoveryHolds.add(HOLD);
+    if (follower.isRefused || follower.isRemoved || isOther || lacksSource) controls.recoveryHolds.add(HOLD);
     else controls.recoveryHolds.delete(HOLD);
     this.#planCopies({ ...facts, reports: this.#allReports });
     this.#keepTicking();
@@ -572,7 +570,7 @@ export class LegCoordinator {
     const { directive } = this;
     if (this.#isClosed || this.growth.isSuperseded || directive?.legs == null || task !== this.#tableTask)
       return;
-    this.#isRemoved = table === null && (this.#isRemoved || task === 'admit');
+    this.#follower.isRemoved = table === null && (this.#follower.isRemoved || task === 'admit');
     if (table !== null)
       return void (await this.#follower.next(directive, directive.legs, this.#allReports)?.(table));
     // The device is being removed, which waits for its RESUME.
