@@ -769,4 +769,6 @@ export const STORY_SEEDS = [
   17_713_409_402,
   // A founder removes its table with a stale first leg, and then joins a node that cannot read the log.
   17_804_337_475,
+  // A daemon hands over while it removes a refused table.
+  17_904_461_905,
 ];

@@ -81,8 +81,8 @@ export const askSources = (connection: Connection, log?: string): Promise<string
 const SoundLegs = z.object({ devices: z.array(z.string()) });
 
 /**
- * `major:minor` of the legs that have all data unless a letter says otherwise, in a bare mirror without failover. None if
- * the daemon cannot tell.
+ * `major:minor` of the legs that have all data unless a letter says otherwise, in a bare mirror without failover.
+ * None if the daemon cannot tell.
  */
 export const askSoundLegs = (connect: () => Connection, log?: string): Promise<string[]> =>
   Promise.resolve()
