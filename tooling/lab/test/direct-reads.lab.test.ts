@@ -263,6 +263,6 @@ describe('a mirror with direct reads', () => {
     await rig.heal('a');
     await rig.ctl('recover m');
     await fsync.exited;
-    await readsFrom(rig, 'a', 'b');
+    await readsFrom(rig, 'b', 'a');
   });
 });

@@ -9,7 +9,10 @@ export const BLOCK = Buffer.from('y\n'.repeat(2048));
 /** Writes {@link BLOCK} to the start of the mirror. */
 export const WRITE = 'yes | dd of=/dev/mapper/m bs=4k count=1 iflag=fullblock oflag=direct';
 
-/** Each leg and spare is `/dev/mapper/<name>`. Without legs there is no mirror yet. `beforeDmsetup` can stop the daemon's commands, too. */
+/**
+ * Each leg and spare is `/dev/mapper/<name>`. Without legs there is no mirror yet. `beforeDmsetup` can stop the
+ * daemon's commands, too.
+ */
 export async function bootWrapped(
   lab: Lab,
   used: readonly string[],

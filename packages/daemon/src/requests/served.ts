@@ -141,7 +141,7 @@ export interface LegChange {
 export const LEGS_BY_HAND =
   'this requires labels on one machine, or a clustered-disk log with the defaults of deadLegs and cluster.reload';
 
-/** What an operator can have the daemons do to a mirror. Each resolves with null, or with the reason for its failure. */
+/** An operator's changes of a mirror. Each resolves with null, or with the reason for its failure. */
 export interface MirrorChanges {
   /** Has these runs of regions copied from the first leg, which must be `source`. */
   copyRegions(source: string, runs: readonly (readonly [number, number])[]): Promise<string | null>;

@@ -126,8 +126,8 @@ async function orderBare(
 }
 
 /**
- * As {@link orderBare}. The operator cannot reorder the legs of a labelled mirror by hand. The letters show the failures that the kernel has
- * seen, and the record those that the daemon has seen.
+ * As {@link orderBare}. The operator cannot reorder the legs of a labelled mirror by hand. The letters show
+ * the failures that the kernel has seen, and the record those that the daemon has seen.
  */
 async function orderLabelled(
   name: string,
