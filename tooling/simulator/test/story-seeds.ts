@@ -771,4 +771,6 @@ export const STORY_SEEDS = [
   17_804_337_475,
   // A daemon hands over while it removes a refused table.
   17_904_461_905,
+  // Two nodes start the mirror at once, after both were refused.
+  18_112_544_455,
 ];

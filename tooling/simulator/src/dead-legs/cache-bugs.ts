@@ -144,7 +144,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     needs: ({ kind, legCount }) => kind === 'core' && legCount > 2,
   },
   {
-    ...change('daemon/src/cluster/legs/follower.ts', ' && report.resumes !== true', ''),
+    ...change('daemon/src/cluster/legs/follower.ts', ' && !endsHalt', ''),
     name: 'let a node start while another ends its halt with a pulled disk',
     seed: 17_510_365_463,
     on: 'all faults and shared dead legs',

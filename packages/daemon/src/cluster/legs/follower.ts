@@ -191,7 +191,9 @@ export class LegFollower {
     }
     // The table that ends a halt may hold a disk that was pulled since, with the cached writes of a lost
     // node.
-    report.checkedFor = checkedJoins(report, others, !hasWrites && report.resumes !== true);
+    // Two joining nodes must not wait for each other.
+    const endsHalt = report.resumes === true && !isJoining;
+    report.checkedFor = checkedJoins(report, others, !hasWrites && !endsHalt);
   }
 
   /**
