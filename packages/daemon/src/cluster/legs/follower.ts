@@ -52,10 +52,7 @@ interface FollowerInit {
   readonly onChange: () => void;
   /** Resolves when no read of the mirror reaches a leg directly. */
   readonly stopDirectReads?: () => Promise<void>;
-  /**
-   * The reports of the other nodes that a halt waits for, or only of those that may have written. Absent:
-   * none.
-   */
+  /** The reports of the other nodes that a halt waits for, or only of those that may have written. Absent: none. */
   readonly peerReports?: (onlyWriters?: boolean) => readonly (Report | undefined)[];
   /** See `UnknownKernels.awaited`. Absent: none. */
   readonly awaited?: () => readonly number[];
@@ -68,8 +65,8 @@ const pulledOf = ({ legs }: SeenTable): string[] =>
   legs.flatMap(({ identity, isPulled }) => (isPulled === true ? (identity ?? []) : []));
 
 /**
- * An operator may have taken a leg out by hand, which the record still calls complete. If another node uses
- * that leg, the table is only outdated.
+ * An operator may have taken a leg out by hand, which the record still calls complete. If another node uses that leg,
+ * the table is only outdated.
  */
 const mayBeReduced = (
   { device, legs, repeatsLeg }: SeenTable,
@@ -93,10 +90,7 @@ export class LegFollower {
   isScreened = false;
   /** The device is being removed, as its table has the wrong legs. */
   isRefused = false;
-  /**
-   * The device was removed before its RESUME was answered. Its kernel would copy from a leg that nobody has
-   * checked.
-   */
+  /** The device was removed before its RESUME was answered. Its kernel would copy from an unchecked leg. */
   isRemoved = false;
   /** Why the mirror stays suspended on this node. */
   whySuspended: string | null = null;
@@ -155,9 +149,7 @@ export class LegFollower {
     return holdsReconnect(this.#stateFacts, directive);
   }
 
-  /**
-   * The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped.
-   */
+  /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
   reloaded(isRetry: boolean): void {
     this.#isSeen = false;
     this.#hasPulled = false;
@@ -189,8 +181,7 @@ export class LegFollower {
       const { host, logger } = this.#init;
       logger.info({ uuid: host.uuid }, 'the mirror starts when the other nodes have checked their legs');
     }
-    // The table that ends a halt may hold a disk that was pulled since, with the cached writes of a lost
-    // node.
+    // The table that ends a halt may hold a disk that was pulled since, with the cached writes of a lost node.
     // Two joining nodes must not wait for each other.
     const endsHalt = report.resumes === true && !isJoining;
     report.checkedFor = checkedJoins(report, others, !hasWrites && !endsHalt);
@@ -255,8 +246,8 @@ export class LegFollower {
   }
 
   /**
-   * Checks a first table while no directive names legs. If the other nodes follow no directives, they have
-   * all legs, and a table that lacks one must not join them.
+   * Checks a first table while no directive names legs. If the other nodes follow no directives, they have all legs,
+   * and a table that lacks one must not join them.
    *
    * @param isUnread see `Directive.isUnread`. Any leg that failover could have dropped may be stale then.
    */
@@ -276,9 +267,7 @@ export class LegFollower {
     this.isScreened = true;
   }
 
-  /**
-   * A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins.
-   */
+  /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
   async #admit(table: SeenTable, legs: MirrorLegs, toDrop: Leg[]): Promise<void> {
     const fit = fitOf(table, legs);
     this.#admissions++;
@@ -294,10 +283,7 @@ export class LegFollower {
     this.#retryAtMs = 0;
   }
 
-  /**
-   * A table with none of the group's legs may lead to them by other devices, or name disks that were
-   * replaced.
-   */
+  /** A table with none of the group's legs may lead to them by other devices, or name disks that were replaced. */
   async #isOfOtherDisks({ repeatsLeg }: SeenTable, { used, missing }: MirrorLegs): Promise<boolean> {
     return missing.length > 0 || repeatsLeg || this.#init.table.legs.hasUnused(used);
   }
@@ -381,8 +367,8 @@ export class LegFollower {
     { off, obstacle }: Directive,
   ): Promise<void> {
     const { host, table: own } = this.#init;
-    // First, because other nodes may be about to reload with such a disk, which is plugged again. Pulled legs
-    // are recorded only once, because a table that stays outlives the leg's return.
+    // First, because other nodes may be about to reload with such a disk, which is plugged again. Pulled legs are
+    // recorded only once, because a table that stays outlives the leg's return.
     const pulled = pulledOf(table);
     if (!this.#hasPulled) this.reporter.recordFailed(pulled, pulled);
     this.#hasPulled ||= pulled.length > 0;
@@ -398,8 +384,7 @@ export class LegFollower {
     const unreachable = [...new Set([...(await this.reporter.probe(legs.used)), ...toDrop])];
     if (unreachable.length > 0 && this.state.isHalted) await own.clearInactive(table);
     if (unreachable.length > 0) return this.#awaitPaths(table, legs, unreachable);
-    // A failed leg that works again may have lost its cache too. Its drop is only put off, as for a
-    // hand-over.
+    // A failed leg that works again may have lost its cache too. Its drop is only put off, as for a hand-over.
     const isDropDue = off === null && obstacle?.isLasting !== true;
     const failed = isDropDue ? dueToDrop(legs, [...reports, this.report]) : [];
     if (failed.length > 0) return this.#awaitDrop(table, failed, obstacle);
@@ -427,9 +412,7 @@ export class LegFollower {
     this.#keep(keyOf(legs), false);
   }
 
-  /**
-   * A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name.
-   */
+  /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
   async #replug(table: SeenTable, legs: MirrorLegs): Promise<void> {
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     if ((await this.reporter.probe(legs.used)).length > 0) return;
