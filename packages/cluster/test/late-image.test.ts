@@ -47,6 +47,20 @@ it('… and when a node is back that was taken for dead, as it may have been in 
   expect(isCleanIn(image, 5)).toBe(false);
 });
 
+it('a FLUSH for a region that was just resynced waits until the image calls it dirty', () => {
+  const { daemon, image, log } = begunClean();
+  daemon.holdsWrites = true;
+  daemon.submit([entry(EntryType.FAILED, [5])]);
+  daemon.submit([entry(EntryType.SUSPENDED, [0]), entry(EntryType.RESUMED)]);
+  daemon.ask(log, 'GET_RESYNC_WORK');
+  expect(daemon.work).toEqual([1, 5]);
+  daemon.ask(log, 'SET_REGION_SYNC', 5, 1);
+  const flushed = daemon.send(log, 'FLUSH', 5);
+  expect([flushed(), isCleanIn(image, 5)]).toEqual([undefined, true]);
+  daemon.release();
+  expect([flushed(), isCleanIn(image, 5)]).toEqual([0, false]);
+});
+
 it('a founder reads the image again if the ring has changed during its read', () => {
   const daemon = new LoneDaemon('disk', { nodes: [1, 2, 3] });
   const image = daemon.image as Uint8Array;

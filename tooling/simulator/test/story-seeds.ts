@@ -773,4 +773,6 @@ export const STORY_SEEDS = [
   17_904_461_905,
   // Two nodes start the mirror at once, after both were refused.
   18_112_544_455,
+  // A clean region is doubted, copied and written before the image calls it dirty.
+  18_206_047_515,
 ];

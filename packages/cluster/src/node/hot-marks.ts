@@ -29,7 +29,8 @@ export class HotMarks {
     if (marks.isLazyClearOff) return 'lazy clear is off';
     if (state === null || !operational || this.#lifecycle.mirrorState !== 'live')
       return 'this node has no quorum, or has not caught up';
-    if (state.inSyncCount < state.regionCount || state.needReload.size > 0) return 'it is not in sync';
+    const isInSync = state.inSyncCount === state.regionCount && state.needReload.size === 0;
+    if (!isInSync || this.#core.isImageBehindRecovery) return 'it is not in sync';
     const isImageGood = image?.refused === false && !image.outage.isOutdated && member?.disk.failed === 0;
     const isSound =
       isImageGood && !this.#lifecycle.flushFailed && !controls.holdsMarks && !controls.failsFlush;

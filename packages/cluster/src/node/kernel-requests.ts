@@ -23,10 +23,11 @@ export class KernelRequests {
   mark(regions: readonly number[]): void {
     const { marks, commits, member, state } = this.#core;
     const fresh = regions.filter((region) => marks.add(region));
-    // A region that is held already may be missing on an image that cannot be written: recovered regions are
-    // held without a MARK.
+    // A region that is held already may be missing on an image that cannot be written.
     const failed = member?.disk.failed ?? 0;
     if (failed > 0 && fresh.length < regions.length && commits.isEmpty) commits.awaitPosition(failed);
+    else if (fresh.length < regions.length && this.#core.isImageBehindRecovery)
+      return commits.add(this.#core.submit(regionEntries(EntryType.MARK, regions)), regions);
     if (fresh.length === 0) return;
     // Not while tables are being reloaded: a mark might keep a region in doubt from its recovery.
     if (

@@ -80,6 +80,16 @@ export class ReplicaCore {
     return this.member?.self.nodeId ?? 0;
   }
 
+  /**
+   * The image may still call a region clean that this node has recovered. The node holds such a region without a
+   * MARK, and the copy does not wait for the image.
+   */
+  get isImageBehindRecovery(): boolean {
+    const { image, state, member } = this;
+    if (image === null || state === null || member === null) return false;
+    return member.disk.marks < Math.max(state.demotedAt, state.givenUpAt);
+  }
+
   /** Regions that are leased to this node. */
   get leases(): readonly number[] {
     return this.state?.nodes.get(this.nodeId)?.leases ?? [];

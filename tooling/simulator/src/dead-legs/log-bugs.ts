@@ -138,4 +138,12 @@ export const LOG_BUGS: readonly Mutation[] = [
     find: 'if (parameters.device !== null) ',
     replace: 'if (parameters.device === null) return false; ',
   },
+  {
+    name: 'dead log: write a resynced region that the image still calls clean',
+    seed: 18_206_047_515,
+    on: 'shared dead legs',
+    file: 'packages/cluster/src/node/replica-core.ts',
+    find: 'return member.disk.marks < Math.max(state.demotedAt, state.givenUpAt);',
+    replace: 'return false;',
+  },
 ];
