@@ -1,4 +1,4 @@
-import { isCleanIn } from '@dmlog/log';
+import { isCleanIn, readImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
@@ -231,6 +231,22 @@ it.each([
     expect(daemon.replica.state?.clean.get(6)).toBe(true);
   },
 );
+
+it('a founder records its legs before a node with a lower id becomes the writer', () => {
+  const one = new LoneDaemon('disk', { nodes: [1, 2] });
+  const two = new LoneDaemon('disk', { beside: one });
+  const legs = ['a', 'b'].map((digit) => digit.repeat(32));
+  // The bitmap is written before the record.
+  (two.image as Uint8Array).fill(0xff, BITMAP_OFFSET, BITMAP_OFFSET + 1);
+  two.subject = { legs, doubt: { reason: 'the legs differ', copies: true } };
+  two.holdsWrites = true;
+  two.send(new ClusteredLog(two.replica, false), 'RESUME');
+  one.send(new ClusteredLog(one.replica, false), 'RESUME');
+  two.release();
+  two.submit([entry(EntryType.REQUEST_ACKS)]);
+  expect(readImageRecord(two.image as Uint8Array)?.legs).toEqual(legs);
+  expect(one.replica.member?.writer).toBe(1);
+});
 
 it('a log device that failed works again as soon as it can be read, or as another member writes it', () => {
   const one = new LoneDaemon('disk', { nodes: [1, 2] });

@@ -1,5 +1,5 @@
 import { imageBytes, type LogMemory, parseConstructor, ReplyKind, writeHeader } from '@dmlog/log';
-import { freshControl } from '@dmlog/log/internal';
+import { freshControl, type ImageSubject } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
 import type { Entry } from '../src/agreed/entries.js';
 import { ClusterEffects } from '../src/cluster-effects.js';
@@ -61,6 +61,8 @@ export class LoneDaemon {
   readonly #wire = new Wire();
   readonly #answers = new Map<number, number>();
   readonly image: Uint8Array | null;
+  /** The mirror that its table has. Null: unknown. */
+  subject: ImageSubject | null = null;
   /** The group lets nobody in; {@link join} does. */
   holdsJoins = false;
   /** Writes to the image fail. */
@@ -214,7 +216,7 @@ export class LoneDaemon {
     if (readImage) {
       const image = (this.image as Uint8Array).slice();
       const errno = this.failsReads ? Errno.EIO : 0;
-      const end = (): void => this.#step((e) => this.replica.imageRead(image, errno, e));
+      const end = (): void => this.#step((e) => this.replica.imageRead(image, errno, e, this.subject));
       if (this.holdsReads) this.#held.push(end);
       else end();
     }

@@ -145,6 +145,11 @@ export class ImageWriter {
     return this.buffer !== null && !this.#writeUnderWay && this.#reading === 'no';
   }
 
+  /** This member has founded the log, and has yet to write its record. The next writer would keep the older one. */
+  get isFoundersRecordDue(): boolean {
+    return this.record.isOfFounder && this.deviceStatus === 'A' && this.buffer?.hasRecord !== true;
+  }
+
   /** The device has the record, and every mark that was reported as durable. */
   get isCurrent(): boolean {
     const { buffer, record } = this;

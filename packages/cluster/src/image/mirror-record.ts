@@ -88,6 +88,11 @@ export class MirrorRecord {
     return reason;
   }
 
+  /** The record comes from this member's table, as it has founded the log. No other member has it. */
+  get isOfFounder(): boolean {
+    return this.#subject !== null;
+  }
+
   /** This member does not found the log any more. */
   forget(): void {
     this.#subject = null;

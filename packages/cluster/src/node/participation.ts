@@ -323,8 +323,9 @@ export class Participation {
    */
   #transferWriter(member: Member): void {
     const { image } = this.#core;
-    const mustTransfer =
+    const hasHeir =
       member.operational && member.writer === member.self.nodeId && (member.state?.heir ?? 0) !== 0;
+    const mustTransfer = hasHeir && image?.isFoundersRecordDue !== true;
     if (image !== null) image.paused = mustTransfer || this.#transferNumber !== 0;
     if (!mustTransfer || this.#transferNumber !== 0 || image?.isQuiet === false) return;
     this.#transferNumber = this.#core.submit([entry(EntryType.TRANSFER_WRITER)]);

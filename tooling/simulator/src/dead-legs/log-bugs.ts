@@ -146,4 +146,12 @@ export const LOG_BUGS: readonly Mutation[] = [
     find: 'return member.disk.marks < Math.max(state.demotedAt, state.givenUpAt);',
     replace: 'return false;',
   },
+  {
+    name: "dead log: transfer the writer's role before the founder's record",
+    seed: 17_806_047_187,
+    on: 'shared dead legs',
+    file: 'packages/cluster/src/node/participation.ts',
+    find: 'hasHeir && image?.isFoundersRecordDue !== true',
+    replace: 'hasHeir',
+  },
 ];
