@@ -775,4 +775,8 @@ export const STORY_SEEDS = [
   18_112_544_455,
   // A clean region is doubted, copied and written before the image calls it dirty.
   18_206_047_515,
+  // A founder without a dead leg has written half of its image when a node with a lower id joins.
+  17_806_047_187,
+  // A daemon dies during the load of a longer table, and gives the growth up. That table reconnects.
+  18_210_430_659,
 ];

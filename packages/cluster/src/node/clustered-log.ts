@@ -67,7 +67,8 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   /** The daemon ends a halt with a new table, so it never resumes one that an earlier process has loaded. */
   get #isLoadedInHalt(): boolean {
     const { state, reconnected } = this.#table;
-    return state === 'constructed' && !reconnected && this.replica.controls.joinsSuspended;
+    const { isHalted, joinsSuspended } = this.replica.controls;
+    return state === 'constructed' && !reconnected && (isHalted || joinsSuspended);
   }
 
   /** The kernel has repeated its CTR. A RESUME follows. */

@@ -53,6 +53,8 @@ export class ReplicaControls {
   areMarksDurable = false;
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */
   joinsSuspended = false;
+  /** The daemon has suspended the mirror, and will resume it with a table of this replica or another. */
+  isHalted = false;
   /** Why this node gives a joining node no state; null: it does. */
   joinRefusal: (nodeId: number) => string | null = () => null;
   /**

@@ -34,4 +34,12 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     find: '{ lengthSectors: layout.lengthSectors }',
     replace: '{}',
   },
+  {
+    name: 'growth: take the reconnect of a loaded table for its resume',
+    seed: 18_210_430_659,
+    on: 'shared dead legs',
+    file: 'packages/daemon/src/cluster/legs/follower.ts',
+    find: 'controls.isHalted = this.state.isHalted;',
+    replace: '',
+  },
 ];

@@ -128,6 +128,7 @@ export class LegFollower {
     // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
     if (this.state.isSuspending && mirror !== 'suspended' && !this.state.isHalted)
       this.state.save({ isHalted: true });
+    controls.isHalted = this.state.isHalted;
     controls.joinsSuspended = this.state.isHalted;
     if (!this.state.isHalted) delete this.report.resumes;
     const { report } = this;
