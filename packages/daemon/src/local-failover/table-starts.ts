@@ -142,6 +142,9 @@ export class TableStarts {
       const known = mirror.previousLegs ?? (saved?.failedLog === undefined ? null : saved);
       const dead = start === 'default' ? await doubtDeadFirst(known, subject) : null;
       if (dead !== null) return this.#demoteUnread(mirror, dead, subject);
+      const hasLostFirst = start === 'sync' && mirror.previousLegs?.devices[0]?.staleSince != null;
+      const failed = hasLostFirst ? await doubtFailedFirst(mirror.previousLegs ?? null, subject) : null;
+      if (failed !== null) return this.#demote(mirror, failed);
       await retry(
         () => memory.record(plan.legs),
         () => mirror.isLive,
