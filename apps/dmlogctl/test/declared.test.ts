@@ -149,14 +149,22 @@ describe('the legs of a live mirror', () => {
     expect(machine.calls.filter((call) => call.startsWith('load'))).toHaveLength(1);
   });
 
-  it('stay where the daemon has exchanged the table since the command looked', async () => {
-    const { declared, tables } = machine;
+  it('are planned again where the daemon has exchanged the table since the command looked', async () => {
+    const { tables } = machine;
     machine.onLock = () => void tables.set('m', String(tables.get('m')).replace('8:0 0 8:16', '8:16 0 8:0'));
+    expect(await machine.run('leg', 'add', 'm', '/dev/c', '--no-wait')).toMatchObject({ code: 0 });
+    expect(machine.legs).toBe('b c a');
+  });
+
+  it('stay where another command has added a leg since the command looked', async () => {
+    const { declared, tables } = machine;
+    machine.onLock = () =>
+      void tables.set('m', String(tables.get('m')).replace(' 2 8:0 0', ' 3 8:0 0 8:48 0'));
     expect(await machine.run('leg', 'replace', 'm', '/dev/b', '/dev/c', '--no-wait')).toMatchObject({
       code: 75,
       error: expect.stringContaining('reloaded by something else'),
     });
-    expect([machine.legs, machine.declared]).toEqual(['b a', declared]);
+    expect([machine.legs, machine.declared]).toEqual(['a d b', declared]);
   });
 
   it('are added and removed, two of them at least staying', async () => {
@@ -218,6 +226,21 @@ describe('the legs of a live mirror', () => {
     expect(machine.calls).toEqual([]);
     expect(await machine.run(...command, '--force')).toMatchObject({ code: 0 });
     expect(machine.legs).toBe('a c');
+  });
+
+  it('are not forced on a declared disk that the command does not name', async () => {
+    machine.declare(['a', 'b', 'c']);
+    machine.contents['c'] = { isLog: false, signatures: [{ what: 'an ext file system', id: '' }] };
+    expect(await machine.run('leg', 'add', 'm', '/dev/d', '--no-wait', '--force')).toMatchObject({ code: 0 });
+    expect(machine.legs).toBe('a d b');
+  });
+
+  it('lose the one that is removed, also while a declared disk is away', async () => {
+    await machine.run('leg', 'add', 'm', '/dev/d', '--no-wait');
+    machine.declare(['a', 'b', 'c', 'd']);
+    machine.away.add('c');
+    expect(await machine.run('leg', 'remove', 'm', '/dev/d')).toMatchObject({ code: 0 });
+    expect(machine.legs).toBe('a b');
   });
 });
 

@@ -32,7 +32,7 @@ export function planLocalChange(
   const used = legs.used.map((leg) => (unsound.includes(leg.id) ? { ...leg, staleSince: 0 } : leg));
   const next = planChange({ ...legs, used }, { ...request, force: false });
   if (next === null || typeof next === 'string') return next;
-  if (next.used.length < 2) return 'the mirror would have only one working leg';
+  if (next.used.length < 2) return 'the mirror would have only one working leg: replace the failed one first';
   const needsNewLog = without(next.used, legs.used).length > 0;
   const forgotten = needsNewLog ? [] : without(legs.missing, next.missing);
   const [leaving = null] = [...without(legs.used, next.used), ...forgotten];

@@ -1,4 +1,4 @@
-import { SECTOR_BYTES } from '@dmlog/base';
+import { errorText, retryOn, SECTOR_BYTES } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import {
@@ -15,21 +15,19 @@ import {
   type TableLog,
   withLegs,
 } from '@dmlog/device-mapper';
-import { hasLogCopies, logDeviceOf, standInPath } from '@dmlog/device-mapper/internal';
+import { hasLogCopies, logDeviceOf, mirrorNameOf, standInPath } from '@dmlog/device-mapper/internal';
 import { inReadOrder } from '@dmlog/legs/internal';
-import type { FoundLeg, RecordedLeg } from '@dmlog/log';
+import type { RecordedLeg } from '@dmlog/log';
 import { isComplete, orderLegs, sourceFirst } from '@dmlog/log/internal';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { requireFit, requireRoom } from '../checks/device-fit.js';
 import type { KnownLegs } from '../checks/known-legs.js';
-import { compareLeg, hasLegIdOnly } from '../checks/leg-comparison.js';
 import { requireEmpty } from '../checks/mirror-checks.js';
 import { liveSectorBytes, requireNewLegsDistinct } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellQuote, switchLines } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { Declaration } from '../declarations/schema.js';
-import { isKernelName } from '../declarations/schema.js';
 import type { ProbedDevice } from '../devices/block-device.js';
 import { withHeldDisks } from '../devices/held-disks.js';
 import { askSoundLegs } from '../environment/daemon-requests.js';
@@ -39,19 +37,37 @@ import { untilGrown } from '../tables/direct-reads.js';
 import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { readMirror } from '../tables/live-table.js';
 import { growShared } from './grow-shared.js';
+import { type LegsPlan, type NamedLegs, planLegs } from './plan-legs.js';
 import type { DeclaredFlags } from './up.js';
 
-/**
- * Reloads a live mirror with the declared legs and length. Returns what changed.
- *
- * @param typed names that the operator has just typed. They mean the devices that they lead to now.
- */
-export async function adjustLive(
+/** How long a change is planned again while the daemon drops, tests or takes back a leg. */
+const REPLAN_MS_MAX = 5000;
+
+/** The table has changed since the plan was made, but only within the declared legs. */
+class OutdatedPlan extends CommandFailure {}
+
+/** The daemon's test of a missing leg claims it for a moment. */
+const isTransient = (error: unknown): boolean =>
+  error instanceof OutdatedPlan || /reload ioctl.*resource busy/.test(errorText(error));
+
+/** Reloads a live mirror with the declared legs and length. Returns what changed. */
+export function adjustLive(
   declaration: Declaration,
   flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
   connect: () => Connection,
   environment: MirrorEnvironment,
-  typed: readonly string[] = [],
+  command: NamedLegs | null = null,
+): Promise<string[]> {
+  const attempt = () => adjustOnce(declaration, flags, connect, environment, command);
+  return retryOn(isTransient, attempt, REPLAN_MS_MAX, { signal: environment.signal });
+}
+
+async function adjustOnce(
+  declaration: Declaration,
+  flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+  command: NamedLegs | null,
 ): Promise<string[]> {
   const { name } = declaration;
   const device = await readMirror(name, environment);
@@ -64,7 +80,7 @@ export async function adjustLive(
   const found = await findDeclared(declaration, environment);
   requireSameLog(declaration, found, mirror.log);
   const live = legsIn(device.lines[0] as string);
-  const plan = await planLegs(declaration, found, { live, typed }, environment);
+  const plan = await planLegs(declaration, found, { live, command }, environment);
   const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
   const needsNewLog = plan.added.length > 0 || !(await canForget(plan.forgotten, mirror.log, connect));
   const copy = needsNewLog ? ', and the first leg is copied in full' : '';
@@ -93,7 +109,9 @@ export async function adjustLive(
   if (plan.kept.length + plan.added.length + plan.returned.length < 2)
     throw new CommandFailure(
       ExitCode.NOT_DONE,
-      `${name} has one leg: bring the other one back, or replace it; nothing was changed`,
+      plan.removed.some(({ device }) => device === command?.removed?.number)
+        ? `${name} would have only one working leg: replace ${plan.away.join(' or ') || 'the failed one'} first; nothing was changed`
+        : `${name} has one leg: bring the other one back, or replace it; nothing was changed`,
     );
   const shape = { name, lengthSectors, sectorBytes: await liveSectorBytes(live, environment) };
   for (const leg of plan.returned) requireRoom(leg, shape);
@@ -129,11 +147,17 @@ export async function adjustLive(
   };
   await withLockedTables(environment, () =>
     withHeldDisks([...plan.added, ...plan.returned], () =>
-      reloadIfUnchanged(device, forgetting, environment),
+      reloadIfUnchanged(device, forgetting, found, environment),
     ),
   );
   if (device.name !== name) await untilGrown(name, lengthSectors, environment);
-  return changes;
+  const unexpected = needsNewLog ? plan.away : [];
+  return [
+    ...changes,
+    ...unexpected.map(
+      (path) => `${path} does not return by itself any more. Once it works: dmlogctl adjust ${name}`,
+    ),
+  ];
 }
 
 /** Whether the daemon can take these missing legs off its record. It knows them only by an identity of their own. */
@@ -157,14 +181,21 @@ async function canForget(
 async function reloadIfUnchanged(
   { name, lines }: LiveDevice,
   next: ChangeLines,
-  { dmsetup }: MirrorEnvironment,
+  found: DeclaredDevices,
+  { dmsetup, sysfsRoot }: MirrorEnvironment,
 ): Promise<void> {
   const now = await readDevice(dmsetup, name);
-  if (now.state !== 'busy' && now.lines.join() !== lines.join())
-    throw new CommandFailure(
+  if (now.state !== 'busy' && now.lines.join() !== lines.join()) {
+    // A new plan would take out the leg that another command has just added.
+    const isKnown = ({ device }: TableLeg): boolean =>
+      found.legs.some((leg) => leg?.number === device) ||
+      legsIn(lines[0] ?? '').some((leg) => leg.device === device) ||
+      nodeOfNumber(sysfsRoot, device) === standInPath(mirrorNameOf(name));
+    throw new (legsIn(now.lines[0] ?? '').every(isKnown) ? OutdatedPlan : CommandFailure)(
       ExitCode.NOT_DONE,
       `${name} was reloaded by something else in the meantime: see dmlogctl status, then try again; nothing was changed`,
     );
+  }
   if (await reloadDevice(dmsetup, now, next)) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
@@ -207,73 +238,6 @@ function lengthOf({ name, size }: Declaration, liveSectors: number): number {
     ExitCode.USAGE,
     `${name} has ${liveSectors} sectors, and ${wanted} are declared: the data beyond that would be cut off; nothing was changed`,
   );
-}
-
-interface LegsPlan {
-  readonly kept: readonly (TableLeg & { readonly found: ProbedDevice })[];
-  readonly added: readonly ProbedDevice[];
-  /** Legs that come back. The log has the regions that they lack, and they hold the rest. */
-  readonly returned: readonly ProbedDevice[];
-  readonly removed: readonly TableLeg[];
-  /** Missing legs that are not declared any more. */
-  readonly forgotten: readonly RecordedLeg[];
-}
-
-async function planLegs(
-  { name, legs: paths }: Declaration,
-  found: DeclaredDevices,
-  { live, typed }: { readonly live: readonly TableLeg[]; readonly typed: readonly string[] },
-  environment: MirrorEnvironment,
-): Promise<LegsPlan> {
-  const wanted = paths.flatMap((path, i) => {
-    const [named, known] = [found.named[i], found.legs[i]];
-    // If the path may change at each boot, the disk with the recorded id is used, wherever it is.
-    const isByRecord = isKernelName(path) && !typed.includes(path) && known?.leg?.identity != null;
-    return (isByRecord ? known : (named ?? known)) ?? [];
-  });
-  const isLive = ({ number }: ProbedDevice): boolean => live.some(({ device }) => device === number);
-  const source = live.flatMap(({ device }) => wanted.find(({ number }) => number === device) ?? [])[0];
-  // An id alone does not show that a disk has what the log calls clean.
-  const returned: ProbedDevice[] = [];
-  for (const device of wanted) {
-    if (isLive(device) || source === undefined || device.leg === undefined || !knows(found.known, device.leg))
-      continue;
-    const isCopy = (await compareLeg(source, device, found.log, environment)) === 'copy';
-    if (isCopy && !(await hasLegIdOnly(source, device, found.log, environment))) returned.push(device);
-  }
-  // No disk is overwritten only because it has the id of a leg.
-  const declared = wanted.filter((leg) => isLive(leg) || returned.includes(leg) || found.named.includes(leg));
-  const kept = live.flatMap((leg) => {
-    const its = declared.find(({ number }) => number === leg.device);
-    return its === undefined ? [] : { ...leg, found: its };
-  });
-  const others = declared.filter((leg) => !isLive(leg));
-  const added = others.filter((device) => !returned.includes(device));
-  if (kept.length === 0) {
-    const now = live.map(({ device }) => device).join(', ');
-    throw new CommandFailure(
-      ExitCode.USAGE,
-      `${name} has the legs ${now}, and none of them is declared: there would be nothing to copy from; nothing was changed`,
-    );
-  }
-  // A leg that is away keeps its place until another one is declared: the daemon takes it back.
-  const isWaiting = others.length === 0 && declared.length < paths.length;
-  const removed = isWaiting ? [] : live.filter(({ device }) => !kept.some((leg) => leg.device === device));
-  const isWhole = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === paths.length;
-  const forgotten = isWhole ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
-  return { kept, added, returned, removed, forgotten };
-}
-
-/**
- * Whether the log tracks what this very device lacks. A device without an id is known by its number, for one
- * boot. A new disk must never be mistaken for an old disk, because it would not get a full resync.
- */
-function knows(record: KnownLegs | null, { identity, deviceNumber, sequence }: FoundLeg): boolean {
-  if (record === null) return false;
-  if (identity !== null) return record.legs.includes(identity);
-  const isSame = (leg: FoundLeg): boolean =>
-    leg.identity === null && leg.deviceNumber === deviceNumber && leg.sequence === sequence;
-  return sequence !== null && record.boot === currentBoot() && record.devices.some(isSame);
 }
 
 /**

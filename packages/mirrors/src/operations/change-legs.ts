@@ -15,7 +15,7 @@ import {
   redeclare,
 } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
-import { numberOrNull, type ProbedDevice, probeDevice } from '../devices/block-device.js';
+import { numberOrNull, type ProbedDevice, probeDevice, probeLeg } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { isUp, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
@@ -96,7 +96,16 @@ async function changeLocalLegs(
 ): Promise<string[]> {
   const legs = await legsAfter(before, change, environment);
   const typed = legs.filter((leg) => !before.legs.includes(leg));
-  const changes = await adjustLive({ ...before, legs }, flags, connect, environment, typed);
+  const [added = null, removed = null] = await Promise.all(
+    [change.new, change.old].map((path) =>
+      path === undefined ? null : probeLeg(path, environment).catch(() => null),
+    ),
+  );
+  const changes = await adjustLive({ ...before, legs }, flags, connect, environment, {
+    typed,
+    added,
+    removed,
+  });
   environment.out(changes.map((text) => `${before.name}: ${text}\n`).join(''));
   return legs;
 }

@@ -1,4 +1,4 @@
-import { formatBytes } from '@dmlog/base';
+import { errorText, formatBytes, pollFor } from '@dmlog/base';
 import type { Connection, LegStatus, LogStatus } from '@dmlog/control';
 import { formatMirrorLine, legsIn, type MirrorLine } from '@dmlog/device-mapper';
 import { isClustered } from '@dmlog/device-mapper/internal';
@@ -16,6 +16,9 @@ import { labelDisk, newLegLabel, wipeDisk } from '../labels/format.js';
 import { tryLabelOf } from '../labels/scan.js';
 import type { LegChange, LegFlags } from './change-legs.js';
 import { waitInSync } from './wait.js';
+
+/** The daemon knows no legs while it reloads the table, as for a drop. */
+const RELOAD_MS_MAX = 5000;
 
 /** A labelled mirror that is up. */
 interface LabelledMirror {
@@ -57,16 +60,38 @@ export async function changeLabelledLegs(
   }
   if (device !== null && !isLeg) {
     await withHeldDisks([device], async () => {
-      if (label !== null)
-        await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
+      if (label !== null) await labelNewLeg(name, device, label);
       await applyChange(mirror, device, old);
     });
     environment.out(`${name}: ${device.path} is now a leg, and gets all data that was ever written\n`);
   } else if (old !== null) await applyChange(mirror, null, old);
   await onAdded();
   if (old !== null && change.old !== undefined) environment.out(`${name}: ${old.name} is no longer a leg\n`);
+  if (device !== null && !isLeg) reportForgotten(mirror, legs, old);
   if (device === null || !flags.wait) return ExitCode.OK;
   return waitInSync(connect(), [line.log.uuid ?? name], { ...flags, added: device.number }, environment);
+}
+
+async function labelNewLeg(name: string, device: ProbedDevice, label: Label): Promise<void> {
+  try {
+    await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
+  } catch (cause) {
+    const message = `${device.path} cannot be labelled (${errorText(cause)}): name a disk that works. The legs of ${name} were not changed`;
+    throw new CommandFailure(ExitCode.SYSTEM, message, { cause });
+  }
+}
+
+/** The log of a local mirror forgets its missing legs when it gets a new one. */
+function reportForgotten(
+  { name, line, environment }: LabelledMirror,
+  before: readonly LegStatus[],
+  old: LegStatus | null,
+): void {
+  for (const leg of isClustered(line.log) ? [] : before)
+    if (leg.state === 'missing' && leg !== old)
+      environment.out(
+        `${name}: ${leg.name} does not return by itself any more. Once it works: dmlogctl leg add ${name} <disk>\n`,
+      );
 }
 
 /**
@@ -101,7 +126,11 @@ async function liveLogOf({ line, connect }: LabelledMirror): Promise<LogStatus |
 
 async function legsOf(mirror: LabelledMirror): Promise<readonly LegStatus[]> {
   const { name, line } = mirror;
-  const log = await liveLogOf(mirror);
+  const steadyLog = async (): Promise<LogStatus | undefined> => {
+    const log = await liveLogOf(mirror);
+    return log?.deviceStatus === 'D' || (log?.legs?.length ?? 0) > 0 ? log : undefined;
+  };
+  const log = await pollFor(steadyLog, RELOAD_MS_MAX, { signal: mirror.environment.signal });
   // The disks may not have this record: a leg that it has dropped may still be needed, or start alone.
   if (log?.deviceStatus === 'D' && !isClustered(line.log))
     throw refusal(

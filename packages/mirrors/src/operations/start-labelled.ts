@@ -112,6 +112,16 @@ async function remadeLine(name: string, environment: MirrorEnvironment): Promise
   return parseMirrorLine((await linesOf(name, environment))?.[0] ?? '');
 }
 
+function reportUnused(
+  { disks, unusable, facts }: Survey,
+  { from }: StartFlags,
+  { error }: MirrorEnvironment,
+): void {
+  for (const sentence of unusable) error(`dmlogctl: ${sentence}, and is left alone\n`);
+  for (const [{ path }, what] of from === undefined ? disks.nonMembers(facts?.record ?? null) : [])
+    error(`dmlogctl: ${path} is left alone: it is ${what}\n`);
+}
+
 /** Makes the device that has the log. Null: this is a dry run. */
 async function makeFromLabels(
   declaration: Declaration,
@@ -124,9 +134,7 @@ async function makeFromLabels(
   const daemon = flags.dryRun === true ? null : await waitForDaemon(connect, seconds, environment.signal);
   const found = await waitForMembers(declaration, flags, seconds, environment);
   const { disks, facts } = found;
-  for (const sentence of found.unusable) environment.error(`dmlogctl: ${sentence}, and is left alone\n`);
-  for (const [{ path }, what] of flags.from === undefined ? disks.nonMembers(facts?.record ?? null) : [])
-    environment.error(`dmlogctl: ${path} is left alone: it is ${what}\n`);
+  if (flags.failed === undefined) reportUnused(found, flags, environment);
   if (facts === null) throw notStarted(name, noFacts(name, disks, seconds));
   if (facts.label.isClustered !== (declaration.clustered === true))
     throw notStarted(

@@ -28,7 +28,7 @@ const FAILOVER_POLLS = 60;
 interface Goal {
   /** A leg that `added` replaces. It may fail meanwhile. `added` must be on record as complete, which takes a flush. */
   readonly leaving?: string;
-  /** A leg that was just added. Once it is complete, no missing leg is awaited. */
+  /** A leg that was just added. Once it is complete, no missing leg is awaited. Other legs may be dropped meanwhile. */
   readonly added?: string | null;
 }
 
@@ -40,7 +40,7 @@ export async function waitInSync(
   environment: MirrorEnvironment,
 ): Promise<number> {
   const { dmsetup, out, signal, display = null } = environment;
-  const { leaving } = goal;
+  const { added = null } = goal;
   const first = (await connection.status()).status.logs;
   const chosen = names.length === 0 ? first : await namedLogs(first, names, dmsetup);
   const uuids = new Set(chosen.map(({ uuid }) => uuid));
@@ -48,6 +48,7 @@ export async function waitInSync(
   const line = new ProgressLine(out, display);
   let stoppedPolls = 0;
   let failedPolls = 0;
+  let doubtedPolls = 0;
   let lost: readonly DeviceTrouble[] = [];
   try {
     for (let poll = 0; ; poll++) {
@@ -60,20 +61,27 @@ export async function waitInSync(
         failedPolls = mirrors.some((mirror) => legTrouble(mirror) != null)
           ? failedPolls + POLLS_PER_LEG_CHECK
           : 0;
-        // Without failover the leaving leg stays, and stops the copy.
-        const ignored = failedPolls > FAILOVER_POLLS ? undefined : leaving;
+        // Without failover a failed leg stays, and stops the copy.
+        const mayBeDropped = added !== null && failedPolls <= FAILOVER_POLLS;
         requireLegs(
           mirrors.map((mirror) => ({
             ...mirror,
-            legs: mirror.legs.filter(({ device }) => device !== ignored),
+            legs: mirror.legs.filter(({ device }) => !mayBeDropped || device === added),
           })),
         );
       }
       lost = logs.filter(({ state }) => state === 'live').flatMap((log) => lostBlockTroubles(log));
       if (waiting.length === 0) break;
       stoppedPolls = waiting.some(({ copyFailure }) => copyFailure !== undefined) ? stoppedPolls + 1 : 0;
-      if (leaving === undefined || stoppedPolls > FAILOVER_POLLS) requireResyncs(waiting);
+      for (const log of waiting) requireAdded(log, added);
+      if (added === null || stoppedPolls > FAILOVER_POLLS) requireResyncs(waiting);
       const what = waiting.map(stateOf).join('; ');
+      doubtedPolls = waiting.some(needsReload) ? doubtedPolls + 1 : 0;
+      if (doubtedPolls > FAILOVER_POLLS)
+        throw new CommandFailure(
+          ExitCode.NOT_DONE,
+          `${what}: a leg may have lost writes. See dmlogctl doctor`,
+        );
       if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, `interrupted: ${what}`);
       if (performance.now() > until)
         throw new CommandFailure(ExitCode.NOT_DONE, `after ${timeout} s: ${what}${idleAdvice(waiting)}`);
@@ -95,8 +103,24 @@ const isInSync = (log: LogStatus, { leaving, added }: Goal): boolean =>
   conditionOf(log).text !== 'in doubt' &&
   log.inSyncCount >= log.regionCount;
 
+/** Unless the failover reloads the table at once, only an operator does. */
+const needsReload = ({ state, cluster, needsTable }: LogStatus): boolean =>
+  state === 'live' && cluster === undefined && needsTable === 'lost-writes';
+
 const isComplete = ({ legs = [] }: LogStatus, leg: Goal['added']): boolean =>
   leg != null && legs.some(({ state, deviceNumber }) => state === 'complete' && deviceNumber === leg);
+
+/** @throws CommandFailure if the daemon has dropped the leg that was just added. */
+function requireAdded(log: LogStatus, added: string | null): void {
+  const { state, legs = [] } = log;
+  const own = legs.filter(({ deviceNumber }) => added !== null && deviceNumber === added);
+  const [leg] = own;
+  if (state !== 'live' || leg === undefined || own.some((one) => one.state !== 'missing')) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `the new leg ${leg.name} has failed, and ${nameOf(log)} goes on without it. Check the disk, or name another: dmlogctl leg replace ${shellQuote(nameOf(log))} <that leg> <new>`,
+  );
+}
 
 const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
 

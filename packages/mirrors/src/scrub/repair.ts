@@ -5,13 +5,14 @@ import type { Connection } from '@dmlog/control';
 import { missingOf } from '@dmlog/control/internal';
 import type { MirrorLine } from '@dmlog/device-mapper';
 import { legsIn, parseMirrorLine, reloadDevice } from '@dmlog/device-mapper';
-import { withLegFirst } from '@dmlog/device-mapper/internal';
+import { standInPath, withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellQuote } from '../common/shell-line.js';
 import { probeDevice } from '../devices/block-device.js';
 import { LEG_CHANGE_TIMEOUT_MS, unlessOlderDaemon } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
+import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { requireResyncs } from '../tables/named-logs.js';
@@ -35,9 +36,11 @@ export async function legNamed(
   const { number } = await probeDevice(argument, environment);
   for (const { name, legs, logType } of mirrors) {
     if (!legs.some((leg) => leg.number === number)) {
+      const nodes = new Set(legs.map((leg) => nodeOfNumber(environment.sysfsRoot, leg.number) ?? leg.number));
+      nodes.delete(standInPath(name));
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${argument} (${number}) is not a leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
+        `${argument} (${number}) is not a leg of ${name}: its legs are ${[...nodes].join(', ')}; nothing was changed`,
       );
     }
     // LVM's next table has its own first leg again, also in the middle of the copy.

@@ -1,0 +1,97 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { disk } from '../src/index.js';
+import { type DiskName, Rig, SLOW, writeBlock } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/** Changes of a bare mirror's legs beside other legs that fail. */
+const lab = useLab();
+
+const path = (leg: string): string => `/dev/mapper/${leg}`;
+const LOG = `log = "${path('log')}"\n`;
+
+async function start(legs: readonly DiskName[], log = LOG): Promise<Rig> {
+  const disks = { a: disk('8M'), b: disk('8M'), c: disk('8M'), d: disk('8M'), log: disk('1M') };
+  const rig = await Rig.boot(lab(), disks, ['a', 'b', 'c', 'd', 'log'], { modules: ['dm-flakey'] });
+  onTestFinished(() => rig.machine.powerCut());
+  await rig.machine.run('mkdir -p /etc/dmlog/mirrors.d');
+  await rig.declare(`legs = ${JSON.stringify(legs.map(path))}\n${log}size = "4M"\n`);
+  await rig.ctl('up m');
+  await rig.ctl('wait m');
+  await hasLegs(rig, legs.map((leg) => `${leg} complete`).join(', '));
+  return rig;
+}
+
+async function hasLegs({ singled }: Rig, legs: string): Promise<void> {
+  const look = async () =>
+    (await singled.status()).logs.map((log) =>
+      log.legs
+        ?.map(({ name, state }) => `${name} ${state}`)
+        .sort()
+        .join(', '),
+    );
+  await expect.poll(look, { ...SLOW, interval: 200 }).toEqual([legs]);
+}
+
+async function lose(rig: Rig, ...legs: DiskName[]): Promise<void> {
+  for (const leg of legs) await rig.fail(leg);
+  await rig.machine.run(writeBlock());
+}
+
+it('replaces one of two dead legs', async () => {
+  const rig = await start(['a', 'b', 'c']);
+  await lose(rig, 'b', 'c');
+  await hasLegs(rig, 'a complete, b missing, c missing');
+  const { stdout } = await rig.ctl(`leg replace m ${path('b')} ${path('d')}`);
+  expect(stdout).toContain(`${path('c')} does not return by itself`);
+  await hasLegs(rig, 'a complete, d complete');
+  await rig.heal('c');
+  await rig.ctl('adjust m');
+  await hasLegs(rig, 'a complete, c complete, d complete');
+});
+
+it('grows, and removes a leg, while another one is dead', async () => {
+  const rig = await start(['a', 'b', 'c', 'd']);
+  await lose(rig, 'd');
+  await hasLegs(rig, 'a complete, b complete, c complete, d missing');
+  await rig.machine.run('sed -i s/4M/6M/ /etc/dmlog/mirrors.d/m.toml');
+  expect((await rig.ctl('adjust m')).stdout).toBe('m: it has 12288 sectors instead of 8192\n');
+  await hasLegs(rig, 'a complete, b complete, c complete, d missing');
+  await rig.ctl(`leg remove m ${path('c')}`);
+  await hasLegs(rig, 'a complete, b complete, d missing');
+});
+
+it('keeps the leg that it replaces, if the mirror would be left with one that works', async () => {
+  const rig = await start(['a', 'b']);
+  await rig.failWrites('b');
+  const { code, stderr } = await rig.ctl(`leg replace m ${path('a')} ${path('c')} --force`, false);
+  expect(`${code} ${stderr}`).toMatch(/^75 .*only one working leg: replace \S+b first/);
+  await hasLegs(rig, 'a complete, b missing, c complete');
+});
+
+it('waits for a new leg while another one is dropped, but not once the new one is', async () => {
+  const rig = await start(['a', 'b']);
+  await rig.failWrites('b');
+  await rig.ctl(`leg add m ${path('c')}`);
+  await hasLegs(rig, 'a complete, b missing, c complete');
+  await rig.failWrites('d');
+  const { code, stderr } = await rig.ctl(`leg add m ${path('d')}`, false);
+  expect(`${code} ${stderr}`).toMatch(/^75 .*the new leg d has failed/);
+});
+
+it('does not copy from a first leg that fails only writes, if the log is in memory', async () => {
+  const rig = await start(['a', 'b'], '');
+  await rig.machine.run(writeBlock());
+  await rig.failWrites('a');
+  await rig.ctl(`leg add m ${path('c')} --timeout 100`);
+  await hasLegs(rig, 'a missing, b complete, c complete');
+  await rig.machine.run(writeBlock());
+});
+
+it('stops waiting for a rebuild whose only source fails its flush', { tags: 'long' }, async () => {
+  const rig = await start(['a', 'b']);
+  await lose(rig, 'b');
+  await hasLegs(rig, 'a complete, b missing');
+  await rig.failWrites('a');
+  const { code, stderr } = await rig.ctl(`leg replace m ${path('b')} ${path('c')}`, false);
+  expect(`${code} ${stderr}`).toMatch(/^75 .*a leg may have lost writes/);
+});
