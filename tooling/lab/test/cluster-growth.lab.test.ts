@@ -114,13 +114,16 @@ it('keeps the old length, and goes on, if the log device takes no write', async 
   await expectWhole(4);
 });
 
-it('is not cut by an outdated declaration and log, nor joined with a longer declaration', async () => {
+it('is not cut by an outdated declaration and log, nor kept down by a longer declaration', async () => {
   await onBoth((rig) => rig.ctl('down m'));
   await onBoth((rig) => rig.heal('log'));
   expect((await first.ctl('up m')).stderr).toContain('keeps its length: write size = "8192s"');
   expect(await mibOf(first)).toBe(4);
-  expect((await second.ctl('up m', false)).stderr).toContain("has 10240 sectors, the others' have 8192");
+  const forced = await second.ctl('up m --shrink', false);
+  expect(forced.stderr).toContain("has 10240 sectors, the others' have 8192");
   expect(await second.look()).toBe('-');
+  expect((await second.ctl('up m')).stderr).toContain('is shorter than declared');
+  expect(await mibOf(second)).toBe(4);
 });
 
 it('grows with two log devices, and shrinks on demand', async () => {

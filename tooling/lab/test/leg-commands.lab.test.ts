@@ -60,6 +60,28 @@ it('grows, and removes a leg, while another one is dead', async () => {
   await hasLegs(rig, 'a complete, b complete, d missing');
 });
 
+it('does not take a missing leg for the one that is to be removed', async () => {
+  const rig = await start(['a', 'b', 'c']);
+  await lose(rig, 'a');
+  await hasLegs(rig, 'a missing, b complete, c complete');
+  await rig.machine.run('dmsetup remove --retry a');
+  const { code, stderr } = await rig.ctl(`leg remove m ${path('b')}`, false);
+  expect(`${code} ${stderr}`).toMatch(/^75 .*only one working leg: replace \S+a first/);
+  await hasLegs(rig, 'a missing, b complete, c complete');
+});
+
+it('starts without a dead leg that has missed no write', async () => {
+  const rig = await start(['a', 'b']);
+  await rig.ctl('flush m');
+  await rig.fail('b');
+  await rig.machine.run('sync /dev/mapper/m');
+  await hasLegs(rig, 'a complete, b missing');
+  await rig.ctl('down m');
+  await rig.ctl('up m');
+  expect(await rig.look()).toBe('a m-missing');
+  await hasLegs(rig, 'a complete, b missing');
+});
+
 it('keeps the leg that it replaces, if the mirror would be left with one that works', async () => {
   const rig = await start(['a', 'b']);
   await rig.failWrites('b');

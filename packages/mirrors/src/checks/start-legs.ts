@@ -2,6 +2,7 @@
 
 import { currentBoot } from '@dmlog/block-device/internal';
 import { type LegMatch, matchOf } from '@dmlog/legs';
+import { missingLegs } from '@dmlog/legs/internal';
 import { isComplete } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
@@ -66,6 +67,11 @@ async function unfitLegs(
     else if (comparison === 'blank' || (isForeign && isNamed(reference) && !isNamed(leg))) reject(leg);
   }
   if (there.length === 1 && !isNamed(reference) && isZeros(reference)) reject(reference);
+  // In the table it would count as complete again if it has missed no write.
+  const missing = missingLegs(known).flatMap(({ identity }) => identity ?? []);
+  for (const leg of there)
+    if (leg.content === 'unreadable' && missing.includes(leg.leg?.identity ?? ''))
+      unfit.set(leg, `${leg.path} was missing, and cannot be read`);
   for (const leg of there)
     if (leg.isReadOnly === true) unfit.set(leg, `${writeProtection(leg)}, and cannot be a leg of ${name}`);
   return unfit;

@@ -145,18 +145,18 @@ export async function createMirror(
     await withHeldDisks([...(checked?.legs ?? []), logDevice], async () => {
       const anchor = copies === undefined ? null : await makeLogAnchor(name, copies, environment);
       await change(environment, command(anchor), { connection, uuids: [log.uuid ?? ''] });
+    }).finally(async () => {
+      for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
     });
+    if (checked?.isShared === true)
+      await requireAdmitted({ name, uuid: log.uuid ?? '', sinceMs }, connection, environment);
+    if (checked?.isShared === true && flags.isDeclared === true)
+      await requireVerifiedTable(name, log.uuid ?? '', connection, environment);
+    if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
   } catch (error) {
     await dropLogAnchor(name, environment).catch(() => {});
     throw error;
-  } finally {
-    for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
   }
-  if (checked?.isShared === true)
-    await requireAdmitted({ name, uuid: log.uuid ?? '', sinceMs }, connection, environment);
-  if (checked?.isShared === true && flags.isDeclared === true)
-    await requireVerifiedTable(name, log.uuid ?? '', connection, environment);
-  if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
   if (isDirect) await buildOuter(name, made, environment);
   if (flags.sync === 'sync') await clearBareLegs(name, environment);
   if (settlesFindings) await clearSharedFindings(logDevice, findings, environment);

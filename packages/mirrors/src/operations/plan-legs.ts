@@ -44,7 +44,9 @@ export async function planLegs(
     const [named, known] = [found.named[i], found.legs[i]];
     // If the path may change at each boot, the disk with the recorded id is used, wherever it is.
     const isByRecord = isKernelName(path) && !command?.typed.includes(path) && known?.leg?.identity != null;
-    return (isByRecord ? known : (named ?? known)) ?? null;
+    const device = (isByRecord ? known : (named ?? known)) ?? null;
+    // The record offers any of its legs for a path that leads nowhere, also the one that is to leave.
+    return device !== named && device?.number === command?.removed?.number ? null : device;
   });
   const isLive = ({ number }: ProbedDevice): boolean => live.some(({ device }) => device === number);
   const isMissing = (device: ProbedDevice): boolean =>

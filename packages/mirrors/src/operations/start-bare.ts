@@ -20,6 +20,7 @@ import type { ProbedDevice } from '../devices/block-device.js';
 import { writeRecord } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { dropLogAnchor } from '../log-copies/anchor.js';
+import { clusteredUuid } from '../tables/log-group.js';
 import { adjustLogs } from './change-logs.js';
 import { type CreateFlags, createMirror, REGION_SIZE_DEFAULT } from './create.js';
 import { requireNeededLog } from './needs-log.js';
@@ -95,7 +96,12 @@ async function startWith(
   const there = knownLegsFirst(declaration, found);
   const legs = source === null ? there : [source, ...there.filter((leg) => leg !== source)];
   const away = declaration.legs.filter((_, i) => found.legs[i] === null);
-  const wanted = wantedMirror(withGrownSize(declaration, found, flags, environment), found, legs, flags);
+  const wanted = wantedMirror(
+    await withSharedSize(declaration, found, flags, environment),
+    found,
+    legs,
+    flags,
+  );
   if (flags.dryRun === true) {
     if (away.length > 0) error(`dmlogctl: ${name} would start without ${away.join(' and ')}\n`);
     await createMirror(name, wanted, connect, environment);
@@ -114,20 +120,25 @@ async function startWith(
   error(`dmlogctl: ${name} starts without ${away.join(' and ')}${then}\n`);
 }
 
-/** Another node may have grown the mirror since this node's declaration was written. */
-function withGrownSize(
+/** Another node may have grown the mirror since this node's declaration was written, or failed to. */
+async function withSharedSize(
   declaration: Declaration,
   { log, saved }: DeclaredDevices,
   { shrink }: StartFlags,
-  { error }: MirrorEnvironment,
-): Declaration {
-  const { name, clustered, size } = declaration;
+  { error, isLogServed }: MirrorEnvironment,
+): Promise<Declaration> {
+  const { name, uuid = clusteredUuid(name), clustered, size } = declaration;
   // The length counts even if the bits of that log are outdated.
   const sectors = Math.max(recordOn(log)?.targetSectors ?? 0, saved?.targetSectors ?? 0);
   const declared = size === undefined ? 0 : parseBytes(size, 'size') / SECTOR_BYTES;
-  if (clustered !== true || shrink === true || declared >= sectors) return declaration;
+  if (clustered !== true || shrink === true || sectors === 0 || declared === sectors) return declaration;
   const recorded = `${sectors}s`;
-  if (size !== undefined)
+  if (declared > sectors) {
+    if ((await isLogServed?.(uuid)) !== true) return declaration;
+    error(
+      `dmlogctl: ${name} is shorter than declared on the other nodes, and keeps that length. To grow it: dmlogctl adjust ${name}\n`,
+    );
+  } else if (size !== undefined)
     error(
       `dmlogctl: ${name} is longer than declared, and keeps its length: write size = "${recorded}". To cut it off instead, take it down everywhere, then: dmlogctl up ${name} --shrink\n`,
     );
