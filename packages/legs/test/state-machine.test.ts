@@ -254,6 +254,22 @@ it('replaces a dead leg although the nodes report different failures', () => {
   expect(group.change()).toEqual(['dirty all', 'record AdB|']);
 });
 
+it('has a leg tested that was to be dropped, before it becomes the survivor', () => {
+  const group = new Group('AB', 2);
+  group.node(1).failed = ['b'];
+  group.node(1).reaches = { a: true };
+  group.node(0).failed = ['a', 'b'];
+  group.node(0).reaches = { a: false };
+  group.step();
+  group.halt([group.node(0)]);
+  group.reports.pop();
+  expect(group.step()).toEqual([]);
+  group.node(0).reaches['b'] = false;
+  group.halt();
+  expect(group.step()).toEqual([]);
+  expect(group.directive).toMatchObject({ halt: null, obstacle: { isLasting: true } });
+});
+
 it('drops no leg while a lost node is unfenced', () => {
   const group = new Group('AB', 2);
   group.node(0).failed = ['a'];

@@ -779,4 +779,8 @@ export const STORY_SEEDS = [
   17_806_047_187,
   // A daemon dies during the load of a longer table, and gives the growth up. That table reconnects.
   18_210_430_659,
+  // A killed command's change of legs still waits in the socket when the mirror looks whole.
+  18_107_022_344,
+  // Both legs fail. The node whose report had chosen the survivor leaves in the halt.
+  18_310_136_785,
 ];

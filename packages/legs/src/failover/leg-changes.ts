@@ -66,6 +66,11 @@ export const isSourceDisputed = (legs: MirrorLegs, next: MirrorLegs, reports: re
   without(legs.used, next.used).length > 0 &&
   next.used.slice(0, 1).some((source) => reports.some((report) => reachOf(report, legs, source) === false));
 
+/** Whether `next` gives up a leg in favour of a first leg that has passed no node's test. */
+export const isSourceUntested = (legs: MirrorLegs, next: MirrorLegs, reports: readonly Report[]): boolean =>
+  without(legs.used, next.used).length > 0 &&
+  next.used.slice(0, 1).some((source) => !reports.some((report) => reachOf(report, legs, source) === true));
+
 /**
  * Whether each leg that has a copy of the log is stale or was pulled, and a complete leg is left. No leg can be dropped
  * then, so that leg has to take a copy again.

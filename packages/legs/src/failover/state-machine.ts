@@ -29,6 +29,7 @@ import {
   copyOf,
   dueToDrop,
   isSourceDisputed,
+  isSourceUntested,
   needsLogBack,
   planDrop,
   planRequested,
@@ -283,6 +284,9 @@ function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation, 
     return begin(false);
   // The nodes rely on the legs staying as they are during the halt of a growth.
   if (change.growth?.sectors !== sectors) return begin(false);
+  // The nodes have not tested a leg that they expected to be dropped.
+  if (next.used[0]?.id !== change.next.used[0]?.id && isSourceUntested(legs, next, [...reports.values()]))
+    return begin(false);
   const { id } = change;
   const regions = copyOf(legs, next, [...reports.values()]);
   // A mark would keep its region from being doubted.

@@ -292,4 +292,12 @@ export const LEG_BUGS: readonly Mutation[] = [
     ],
     on: 'shared dead legs',
   },
+  {
+    name: 'legs: keep a survivor that no node has tested',
+    seed: 18_310_136_785,
+    on: 'shared dead legs',
+    file: 'packages/legs/src/failover/state-machine.ts',
+    find: 'next.used[0]?.id !== change.next.used[0]?.id &&',
+    replace: 'false &&',
+  },
 ];

@@ -150,11 +150,14 @@ export class Dmlogctl {
       const running = daemon?.running;
       if (daemon == null || running == null)
         throw new ControlError('ERR_CONTROL_NOT_RUNNING', 'no daemon runs');
+      // A request that waits in the socket outlives its command, too.
+      const isChange =
+        method === 'legs' && running.operable !== undefined && !this.#site.parameters.clustered;
+      if (isChange) changers.push(daemon);
       const ask = async (): Promise<unknown> => {
         if (method === 'status' || running.operable === undefined) return running.status();
         const asking = operatorMethods(running.operable, () => running.status())[method]?.(params as never);
-        if (method !== 'legs' || this.#site.parameters.clustered) return asking;
-        changers.push(daemon);
+        if (!isChange) return asking;
         return Promise.resolve(asking).finally(() => changers.splice(changers.indexOf(daemon), 1));
       };
       const answer = new Promise((resolve, reject) => {

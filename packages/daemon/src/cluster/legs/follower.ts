@@ -327,7 +327,9 @@ export class LegFollower {
   /** Rule: the survivor proves that it works. */
   async #testSurvivors(id: string, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const admissions = this.#admissions;
-    const toDrop = dueToDrop(legs, [...reports, this.report]);
+    const due = dueToDrop(legs, [...reports, this.report]);
+    // If each leg has failed on another node, one of them stays.
+    const toDrop = canSpare(legs, idsOf(due)) ? due : dueToDrop(legs, [this.report]);
     const unflushed: Leg[] = [];
     const away = await this.reporter.probe(without(legs.used, toDrop), (leg) => unflushed.push(leg));
     // A suspend that found no daemon has left its writes in such a leg's cache.
