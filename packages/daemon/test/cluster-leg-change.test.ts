@@ -45,3 +45,23 @@ it('a disk with the identity of a missing leg is not added beside a clusterd tha
     /node 2 is older/,
   );
 });
+
+it('a leg that was just repaired is not refused for the search before that', async () => {
+  const legs = { used: [sharedLeg('a')], missing: [{ ...sharedLeg('b'), staleSince: 1 }] };
+  const report: Report = {
+    key: 'a',
+    failed: [],
+    reaches: { b: false },
+    halted: null,
+    foreign: null,
+    wish: null,
+  };
+  const coordinator: ChangeCoordinator = {
+    directive: { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 },
+    reports: new Map([[1, report]]),
+    devices: { search: { look: async () => ({ ...leg(0), ...sharedLeg('b'), isStandIn: false }) } },
+    reaches: async () => true,
+    requestChange: (wish) => void setTimeout(() => Object.assign(legs, wish && planChange(legs, wish)), 50),
+  };
+  expect(await changeSharedLegs(coordinator, { add: '8:16', loseWrites: false })).toBeNull();
+});

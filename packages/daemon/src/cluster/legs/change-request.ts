@@ -1,10 +1,20 @@
 import { errorText, POLL_MS, pollFor } from '@dmlog/base';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
-import { type LegChangeRequest, planChange, reachOf, sharedLeg } from '@dmlog/legs/internal';
+import {
+  idsOf,
+  LEG_PROBE_MS,
+  type LegChangeRequest,
+  planChange,
+  reachOf,
+  sharedLeg,
+} from '@dmlog/legs/internal';
 import type { LegSearch } from '../../failover/leg-search.js';
 import type { LegChange } from '../../requests/served.js';
 import type { LegCoordinator } from './leg-coordinator.js';
 import type { NodeDevices } from './node-devices.js';
+
+/** By then each node has looked for its missing legs again. */
+const REPROBE_MS = LEG_PROBE_MS + 2000;
 
 export interface ChangeCoordinator
   extends Pick<LegCoordinator, 'directive' | 'reports' | 'reaches' | 'requestChange'> {
@@ -42,9 +52,14 @@ export async function changeSharedLegs(
     return 'another change is under way';
   try {
     coordinator.requestChange(request);
-    const outcome = await pollFor(() => outcomeOf(coordinator, request), LEG_CHANGE_MS_MAX, {
-      pollMs: POLL_MS.command,
-    });
+    const probedAtMs = performance.now() + REPROBE_MS;
+    const outcome = await pollFor(
+      () => outcomeOf(coordinator, request, performance.now() > probedAtMs),
+      LEG_CHANGE_MS_MAX,
+      {
+        pollMs: POLL_MS.command,
+      },
+    );
     if (outcome !== undefined) return outcome;
     return (
       coordinator.directive?.obstacle?.why ??
@@ -63,10 +78,15 @@ async function deadSource(coordinator: ChangeCoordinator, request: LegChangeRequ
   return first === undefined || (await coordinator.reaches(first)) ? null : first.name;
 }
 
-/** Null: done. A text: why it failed. Undefined: not decided yet. */
+/**
+ * Null: done. A text: why it failed. Undefined: not decided yet.
+ *
+ * @param isReprobed the reports about missing legs are newer than the request.
+ */
 function outcomeOf(
   { directive, reports }: ChangeCoordinator,
   request: LegChangeRequest,
+  isReprobed: boolean,
 ): string | null | undefined {
   if (directive === null || directive.halt !== null) return undefined;
   const { legs, off, obstacle } = directive;
@@ -76,8 +96,13 @@ function outcomeOf(
   if (next === null || typeof next === 'string') return next;
   for (const [nodeId, report] of reports) {
     if (request.first !== undefined && report.reorders !== true) return `clusterd of node ${nodeId} is older`;
-    if (request.add !== null && reachOf(report, legs, request.add) === false)
-      return `node ${nodeId} cannot reach ${request.add.name}`;
+    const { add } = request;
+    if (
+      add !== null &&
+      reachOf(report, legs, add) === false &&
+      (isReprobed || !idsOf(legs.missing).includes(add.id))
+    )
+      return `node ${nodeId} cannot reach ${add.name}`;
   }
   return obstacle?.isLasting === false ? obstacle.why : undefined;
 }
