@@ -82,6 +82,7 @@ describe('scrub', () => {
       64,
       /clustered/,
     ],
+    ['a lone leg that is named twice', { line: LINE.replace('8:16 64', '8:0 0') }, [], 75, /only one leg/],
     ['a failed leg', { letters: 'AD' }, [], 75, /8:16 is D/],
     [
       "the kernel's own log",

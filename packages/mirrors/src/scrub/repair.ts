@@ -5,7 +5,7 @@ import type { Connection } from '@dmlog/control';
 import { missingOf } from '@dmlog/control/internal';
 import type { MirrorLine } from '@dmlog/device-mapper';
 import { legsIn, parseMirrorLine, reloadDevice } from '@dmlog/device-mapper';
-import { standInPath, withLegFirst } from '@dmlog/device-mapper/internal';
+import { withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellQuote } from '../common/shell-line.js';
 import { probeDevice } from '../devices/block-device.js';
@@ -37,7 +37,6 @@ export async function legNamed(
   for (const { name, legs, logType } of mirrors) {
     if (!legs.some((leg) => leg.number === number)) {
       const nodes = new Set(legs.map((leg) => nodeOfNumber(environment.sysfsRoot, leg.number) ?? leg.number));
-      nodes.delete(standInPath(name));
       throw new CommandFailure(
         ExitCode.USAGE,
         `${argument} (${number}) is not a leg of ${name}: its legs are ${[...nodes].join(', ')}; nothing was changed`,

@@ -3,13 +3,20 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import { type LegReader, openLeg } from '@dmlog/block-device/internal';
 import type { Connection, LogRegions } from '@dmlog/control';
 import { type LiveMirror, readMirrors } from '@dmlog/device-mapper';
-import { hasDirectReads, isLabelled, mangledName, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import {
+  hasDirectReads,
+  isLabelled,
+  mangledName,
+  mirrorNameOf,
+  standInPath,
+} from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { RUNS_SHOWN, runsOf, runsText } from '../common/runs.js';
 import { shellQuote } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { readLiveLog } from '../labels/disks.js';
+import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { Checkpoint } from './checkpoint.js';
 import { type RegionState, type ScrubReport, scrub } from './compare.js';
 import { copyFrom, legNamed, reportRewritten, rewriteUnreadable, type ScrubbedMirror } from './repair.js';
@@ -89,7 +96,10 @@ function rateOf(text: string): number | null {
   throw new CommandFailure(ExitCode.USAGE, '--rate 0 would never end: leave it out, or give --rate max');
 }
 
-async function mirrorsNamed(path: string, { dmsetup }: MirrorEnvironment): Promise<ScrubbedMirror[]> {
+async function mirrorsNamed(
+  path: string,
+  { dmsetup, sysfsRoot }: MirrorEnvironment,
+): Promise<ScrubbedMirror[]> {
   const all = (await readMirrors(dmsetup)).map((mirror) =>
     hasDirectReads(mirror.line.log) ? { ...mirror, name: mirrorNameOf(mirror.name) } : mirror,
   );
@@ -102,7 +112,18 @@ async function mirrorsNamed(path: string, { dmsetup }: MirrorEnvironment): Promi
       `there is no mirror ${JSON.stringify(path)}: dmsetup ls --target mirror lists them`,
     );
   }
-  return found.map(scrubbedMirror);
+  return found.map((mirror) => requireTwoLegs(scrubbedMirror(mirror), sysfsRoot));
+}
+
+/** In the place of a missing leg a table has a stand-in, or the other leg again. */
+function requireTwoLegs(mirror: ScrubbedMirror, sysfsRoot: string): ScrubbedMirror {
+  const { name, legs } = mirror;
+  const real = legs.filter(({ number }) => nodeOfNumber(sysfsRoot, number) !== standInPath(name));
+  if (new Set(real.map(({ number, offsetSectors }) => `${number} ${offsetSectors}`)).size > 1) return mirror;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} has only one leg, so there is nothing to compare: dmlogctl status says what to do`,
+  );
 }
 
 function scrubbedMirror({ name, line, status }: LiveMirror): ScrubbedMirror {
