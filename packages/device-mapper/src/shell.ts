@@ -41,7 +41,8 @@ export class ProgramError extends Error {
 
   constructor(command: readonly string[], end: number | string, printed = { output: '', errors: '' }) {
     const errors = printed.errors.split('\n').flatMap((line) => line.trim() || []);
-    const problem = typeof end === 'string' ? end : errors.join('; ') || `exit code ${end}`;
+    // `--retry` prints its error at each attempt.
+    const problem = typeof end === 'string' ? end : [...new Set(errors)].join('; ') || `exit code ${end}`;
     super(`${command.join(' ')}: ${problem}`);
     this.problem = problem;
     this.exitCode = typeof end === 'string' ? null : end;

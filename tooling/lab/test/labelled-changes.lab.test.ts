@@ -31,6 +31,17 @@ describe('the daemon changes a labelled mirror', () => {
     await machine.powerCut();
   });
 
+  it('and a repeated removal leaves another leg alone that is missing by then', async () => {
+    const { rig, machine } = await bootWrapped(lab(), ['a', 'b', 'c', 'd'], 'leave');
+    await rig.ctl('leg remove m /dev/mapper/d');
+    await rig.kill('c');
+    await machine.run(WRITE);
+    await rig.becomes('complete', 'complete', 'missing');
+    expect((await rig.ctl('leg remove m /dev/mapper/d', false)).stderr).toContain('is not a leg of m');
+    await rig.becomes('complete', 'complete', 'missing');
+    await machine.powerCut();
+  });
+
   it('with deadLegs = "hold": ends the wait of writes for a dead leg, and repairs from the second leg', async () => {
     const { rig, machine, legs } = await bootWrapped(lab(), ['a', 'b'], 'hold', ['c']);
     const haveBlock = () => legs.map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK));

@@ -45,8 +45,8 @@ it('replaces one of two dead legs', async () => {
   expect(stdout).toContain(`${path('c')} does not return by itself`);
   await hasLegs(rig, 'a complete, d complete');
   await rig.heal('c');
-  await rig.ctl('adjust m');
-  await hasLegs(rig, 'a complete, c complete, d complete');
+  await rig.ctl(`leg replace m ${path('d')} ${path('c')} --no-wait`);
+  await hasLegs(rig, 'a complete, c complete');
 });
 
 it('grows, and removes a leg, while another one is dead', async () => {

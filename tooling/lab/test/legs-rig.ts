@@ -27,7 +27,8 @@ export const writeBlock = (device = '/dev/mapper/m'): string =>
 
 export type Leg = 'a' | 'b' | 'c';
 /** `system` holds /etc/dmlog and /var/lib/dmlog, so that they outlive a boot. */
-export type Disks = Record<Leg | 'log', Disk> & Partial<Record<'d' | 'log2' | 'log3' | 'system' | 'copy', Disk>>;
+export type Disks = Record<Leg | 'log', Disk> &
+  Partial<Record<'d' | 'log2' | 'log3' | 'system' | 'copy', Disk>>;
 export type DiskName = keyof Disks;
 
 const mountSystem = (device: string): string => `set -e

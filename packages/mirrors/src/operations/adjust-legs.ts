@@ -151,7 +151,8 @@ async function adjustOnce(
     ),
   );
   if (device.name !== name) await untilGrown(name, lengthSectors, environment);
-  const unexpected = needsNewLog ? plan.away : [];
+  const wasExpected = found.known !== null && found.known.devices.length > plan.kept.length;
+  const unexpected = needsNewLog && wasExpected ? plan.away : [];
   return [
     ...changes,
     ...unexpected.map(

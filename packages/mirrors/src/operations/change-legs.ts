@@ -145,7 +145,7 @@ async function legsAfter(
         `${change.old} is not a leg of ${name}: its legs are ${legs.join(', ')}; nothing was changed`,
       );
     }
-    if (placeOfNew >= 0 && placeOfNew !== at)
+    if (placeOfNew >= 0 && placeOfNew !== at && (await isInTable(name, numbers[placeOfNew], environment)))
       throw new CommandFailure(
         ExitCode.USAGE,
         `${change.new} is a leg of ${name} already; nothing was changed. To continue without ${change.old}: dmlogctl leg remove ${name} ${change.old}`,
@@ -160,6 +160,14 @@ async function legsAfter(
     ExitCode.USAGE,
     `${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>; a dead leg does not have to be removed first`,
   );
+}
+
+async function isInTable(
+  name: string,
+  number: string | null | undefined,
+  environment: MirrorEnvironment,
+): Promise<boolean> {
+  return (await liveDeclaration(name, environment)).legs.includes(number ?? '');
 }
 
 /**

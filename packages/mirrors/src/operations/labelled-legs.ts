@@ -46,7 +46,9 @@ export async function changeLabelledLegs(
     ({ deviceNumber, state }) => state !== 'missing' && deviceNumber === device?.number,
   );
   const old =
-    change.old === undefined ? await missingLegOn(device, legs) : await oldLeg(name, change.old, legs, isLeg);
+    change.old === undefined
+      ? await missingLegOn(device, legs)
+      : await oldLeg(name, change.old, legs, device === null ? 'none' : isLeg ? 'added' : 'new');
   if (isLeg && old?.state !== 'missing' && old?.deviceNumber === device?.number)
     throw refusal(`${change.new} is a leg of ${name} already`);
   const count = legs.length + (device === null || isLeg ? 0 : 1) - (old === null ? 0 : 1);
@@ -156,13 +158,14 @@ async function missingLegOn(
 
 /**
  * The leg that a path, a name in the status, or an id means. An argument that leads to no leg means the one
- * that is missing. Null: it was replaced already, by an earlier call.
+ * that is missing. A disk with another label does so only if a new disk is to come. Null: it was replaced already,
+ * by an earlier call.
  */
 async function oldLeg(
   name: string,
   path: string,
   legs: readonly LegStatus[],
-  hasNew: boolean,
+  successor: 'none' | 'new' | 'added',
 ): Promise<LegStatus | null> {
   const number = await numberOf(path).catch(() => null);
   const reading = number === null ? null : await tryLabelOf(number);
@@ -174,8 +177,8 @@ async function oldLeg(
     ) ??
     legs.find(({ identity }) => identity === id) ??
     [...missing, ...legs].find((leg) => leg.name === path) ??
-    (missing.length === 1 ? missing[0] : undefined);
-  if (found !== undefined || hasNew) return found ?? null;
+    (missing.length === 1 && (successor === 'new' || reading?.kind !== 'label') ? missing[0] : undefined);
+  if (found !== undefined || successor === 'added') return found ?? null;
   throw refusal(`${path} is not a leg of ${name}: its legs are ${legs.map((leg) => leg.name).join(', ')}`);
 }
 

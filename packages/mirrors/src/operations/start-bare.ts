@@ -114,7 +114,7 @@ async function startWith(
   await createMirror(name, wanted, connect, environment);
   if (away.length === 0) return;
   const then =
-    found.known === null || source !== null
+    (found.known?.devices.length ?? 0) <= legs.length || source !== null
       ? `: when it is back, dmlogctl adjust ${name}`
       : ', and takes it back when it reappears';
   error(`dmlogctl: ${name} starts without ${away.join(' and ')}${then}\n`);
