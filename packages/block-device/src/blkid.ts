@@ -12,9 +12,11 @@ const LEG_MS_MAX = 30_000;
 /** Exit codes of blkid(8). It also ends with 2 if it cannot open the device: silently, if the device is gone. */
 const NOTHING_FOUND = 2;
 const AMBIVALENT = 8;
+const UNKNOWN = 'unknown content';
 
 /** Stands for content that nobody could examine: such a device must not count as empty. */
-export const unknownContent = (why: string): Signature => ({ what: `unknown content (${why})`, id: '' });
+export const unknownContent = (why: string): Signature => ({ what: `${UNKNOWN} (${why})`, id: '' });
+export const isUnknownContent = ({ what }: Signature): boolean => what.startsWith(UNKNOWN);
 
 /**
  * The signatures that `blkid -p` finds on a device or in a file. Empty only if it ran and found none. blkid

@@ -6,7 +6,7 @@ export {
   readAttribute,
   tryAttribute,
 } from './attributes.js';
-export { unknownContent } from './blkid.js';
+export { isUnknownContent, unknownContent } from './blkid.js';
 export {
   BLOCK_BYTES,
   type CopyFailure,

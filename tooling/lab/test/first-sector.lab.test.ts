@@ -1,7 +1,7 @@
 import { expect, it, onTestFailed, onTestFinished } from 'vitest';
 import { disk } from '../src/index.js';
 import { DATA_AT, LabelledRig } from './labelled-rig.js';
-import { SLOW } from './legs-rig.js';
+import { Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 const lab = useLab();
@@ -28,3 +28,31 @@ it("rewrites a bad first sector that only the daemon's probe at a reload has met
   expect((await machine.run(read)).stdout).toBe('y\ny\n');
   await rig.becomes('complete', 'complete');
 });
+
+it.each(['a', 'b'] as const)(
+  'starts after a crash with a bad sector in leg %s, where signatures may lie',
+  async (leg) => {
+    const disks = { a: disk('4M'), b: disk('4M'), c: disk('1M'), log: disk('1M') };
+    const boot = async (): Promise<Rig> => {
+      const rig = await Rig.boot(lab(), disks, ['a', 'b', 'log'], { modules: ['dm-dust'] });
+      onTestFinished(() => rig.machine.powerCut());
+      await rig.machine.run('mkdir -p /etc/dmlog/mirrors.d');
+      await rig.declare('legs = ["/dev/mapper/a", "/dev/mapper/b"]\nlog = "/dev/mapper/log"\n');
+      return rig;
+    };
+    const before = await boot();
+    await before.ctl('up m');
+    await expect.poll(() => before.isWhole(), SLOW).toBe(true);
+    await before.singled.set({ lazyClearMs: 3_600_000 });
+    await before.machine.run(
+      'yes | dd of=/dev/mapper/m bs=1M count=4 iflag=fullblock oflag=direct conv=fsync',
+    );
+    await before.machine.powerCut();
+
+    const rig = await boot();
+    await rig.spoil(leg, 4288);
+    expect((await rig.ctl('up m')).stdout).toBe('');
+    expect((await rig.ctl('wait m')).stdout).toBe('all regions are in sync\n');
+    expect(await rig.canRead(leg)).toBe(true);
+  },
+);

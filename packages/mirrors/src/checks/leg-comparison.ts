@@ -4,6 +4,7 @@
  */
 
 import type { Content, Signature } from '@dmlog/block-device';
+import { isUnknownContent } from '@dmlog/block-device/internal';
 import type { ProbedDevice } from '../devices/block-device.js';
 import type { Sample } from '../devices/leg-samples.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
@@ -24,6 +25,10 @@ export const contentOn = (device: ProbedDevice | null | undefined): Content =>
   typeof device?.content === 'object' ? device.content : { isLog: false, signatures: [] };
 export const signaturesOf = (device: ProbedDevice | null | undefined): readonly Signature[] =>
   contentOn(device).signatures;
+
+/** Content that could not be examined, as for a bad sector, is no sign that two legs differ. */
+export const showsSignature = (device: ProbedDevice): boolean =>
+  !signaturesOf(device).every(isUnknownContent);
 
 /** A signature without an id proves nothing by itself: then both ends of the devices have to be equal. */
 export function haveSameSignature(one: ProbedDevice, other: ProbedDevice): boolean {
@@ -51,7 +56,7 @@ export async function compareLeg(
     (its?.identity == null || record.legs.includes(null) || record.legs.includes(its.identity));
   if (!mayBeRecorded(reference) || !mayBeRecorded(leg)) return 'unknown';
   const samples = await sampleLegs(log.number, record, reference.number, leg.number);
-  const [hasOwn, hasOther] = [reference, leg].map((device) => signaturesOf(device).length > 0);
+  const [hasOwn, hasOther] = [reference, leg].map(showsSignature);
   if (record.madeByNosync) {
     // Such legs differ wherever nothing was written. A signature was written.
     if (!samples.some(({ region }) => region === 0) || hasOwn === hasOther) return 'unknown';

@@ -4,7 +4,13 @@ import type { MirrorLine } from '@dmlog/device-mapper';
 import { LOG_ARGUMENT_BYTES_MAX, logArguments } from '@dmlog/device-mapper/internal';
 import { CommandFailure, creationRefusal, ExitCode } from '../common/failure.js';
 import { inUse, type ProbedDevice } from '../devices/block-device.js';
-import { contentOn, haveSameSignature, type LegComparison, signaturesOf } from './leg-comparison.js';
+import {
+  contentOn,
+  haveSameSignature,
+  type LegComparison,
+  showsSignature,
+  signaturesOf,
+} from './leg-comparison.js';
 
 /** DM_UUID_LEN without its NUL (linux/dm-ioctl.h). */
 const UUID_BYTES_MAX = 128;
@@ -91,6 +97,9 @@ function isCopy({ legs: [first], comparisons, wereLegs }: MirrorDevices, leg: Pr
   const found = comparisons?.get(leg) ?? 'unknown';
   if (found !== 'unknown') return found === 'copy';
   if (haveSameSignature(first, leg)) return true;
+  const isOnlyUnexamined =
+    [first, leg].flatMap(signaturesOf).length > 0 && ![first, leg].some(showsSignature);
+  if (wereLegs === true && isOnlyUnexamined) return true;
   // After a crash the legs may differ at their ends. Then only the log vouches for a format without an id.
   const hasNoId = [first, leg].flatMap(signaturesOf).every(({ id }) => id === '');
   return (
