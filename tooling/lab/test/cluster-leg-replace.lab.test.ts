@@ -96,3 +96,23 @@ it("continues in a cluster, on a node whose device numbers differ from the write
   await replaceInterrupted([other, writer], path('b'));
   expect(holdsData(disks, 0)).toBe(true);
 });
+
+it('replaces one of two pulled legs in a cluster, and takes the other back at once', async () => {
+  const disks = newDisks(true);
+  const cluster = await bootCluster(lab(), { machines: 2, disks, modules: MODULES });
+  onTestFinished(() => cluster.powerCut());
+  const rig = await Rig.ofNode(cluster.node(1).machine, disks, ['a', 'b', 'c', 'copy', 'log'], '');
+  await rig.declare(`${declaration(['a', 'b', 'c'])}clustered = true\n`);
+  await rig.ctl('up m');
+  await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
+  await Promise.all([rig.fail('b'), rig.fail('c')]);
+  await fill(rig);
+  await expect.poll(() => legsOf(rig), SLOW).toBe('a complete, b missing, c missing');
+  expect((await rig.ctl('adjust m')).stdout).toBe('m is as declared\n');
+  await rig.machine.run('dmsetup remove --retry b');
+  await rig.ctl(`leg replace m ${path('b')} ${path('copy')}`);
+  expect(await legsOf(rig)).toBe('a complete, c missing, copy complete');
+  await rig.heal('c');
+  await rig.ctl(`leg add m ${path('c')}`);
+  expect(await legsOf(rig)).toBe('a complete, c complete, copy complete');
+});

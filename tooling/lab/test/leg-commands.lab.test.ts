@@ -109,6 +109,21 @@ it('does not copy from a first leg that fails only writes, if the log is in memo
   await rig.machine.run(writeBlock());
 });
 
+it('does not start from a stale leg that a new one has made it forget, if the log is in memory', async () => {
+  const rig = await start(['a', 'b'], '');
+  const read = async () => (await rig.machine.run('dd if=/dev/mapper/m bs=1M iflag=direct | md5sum')).stdout;
+  await lose(rig, 'a');
+  await hasLegs(rig, 'a missing, b complete');
+  const written = await read();
+  await rig.declare(`legs = ${JSON.stringify(['a', 'b', 'c'].map(path))}\nsize = "4M"\n`);
+  expect((await rig.ctl('adjust m', false)).stderr).toContain(`would forget that ${path('a')} is stale`);
+  await rig.ctl(`leg add m ${path('c')}`);
+  await rig.ctl('down m');
+  await rig.heal('a');
+  await rig.ctl('up m');
+  expect(await read()).toBe(written);
+});
+
 it('stops waiting for a rebuild whose only source fails its flush', { tags: 'long' }, async () => {
   const rig = await start(['a', 'b']);
   await lose(rig, 'b');

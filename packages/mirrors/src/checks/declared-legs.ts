@@ -1,8 +1,10 @@
 import { readdir } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { currentBoot, findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/block-device/internal';
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { isClustered, logDeviceOf } from '@dmlog/device-mapper/internal';
 import { chooseLegs, matchOf } from '@dmlog/legs';
+import type { RecordedLeg } from '@dmlog/log';
 import type { Declaration } from '../declarations/schema.js';
 import { orMissing, type ProbedDevice, probeLeg } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
@@ -71,6 +73,10 @@ export async function findDeclared(
 
 const isKnown = (device: ProbedDevice | null, record: KnownLegs): boolean =>
   device?.leg !== undefined && matchOf(record, device.leg, currentBoot()) === 'certain';
+
+/** A pulled disk is known by its name or identity. */
+export const isNamedBy = ({ name, identity }: RecordedLeg, word: string): boolean =>
+  basename(word) === name || word === identity;
 
 /** Every block device, with the identity that a record of legs would have. */
 export async function allDevicesOf({ allDevices }: MirrorEnvironment): Promise<readonly NamedLeg[]> {

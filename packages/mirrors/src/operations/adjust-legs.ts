@@ -24,7 +24,7 @@ import { requireFit, requireRoom } from '../checks/device-fit.js';
 import type { KnownLegs } from '../checks/known-legs.js';
 import { requireEmpty } from '../checks/mirror-checks.js';
 import { liveSectorBytes, requireNewLegsDistinct } from '../checks/new-legs.js';
-import { CommandFailure, ExitCode } from '../common/failure.js';
+import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { shellQuote, switchLines } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { Declaration } from '../declarations/schema.js';
@@ -50,14 +50,23 @@ class OutdatedPlan extends CommandFailure {}
 const isTransient = (error: unknown): boolean =>
   error instanceof OutdatedPlan || /reload ioctl.*resource busy/.test(errorText(error));
 
-/** Reloads a live mirror with the declared legs and length. Returns what changed. */
+interface Adjusted {
+  /** For the operator. */
+  readonly changes: readonly string[];
+  /** The declared paths of missing legs that the new log has forgotten. */
+  readonly abandoned: readonly string[];
+}
+
+const UNCHANGED: Adjusted = { changes: [], abandoned: [] };
+
+/** Reloads a live mirror with the declared legs and length. */
 export function adjustLive(
   declaration: Declaration,
   flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
   connect: () => Connection,
   environment: MirrorEnvironment,
   command: NamedLegs | null = null,
-): Promise<string[]> {
+): Promise<Adjusted> {
   const attempt = () => adjustOnce(declaration, flags, connect, environment, command);
   return retryOn(isTransient, attempt, REPLAN_MS_MAX, { signal: environment.signal });
 }
@@ -68,7 +77,7 @@ async function adjustOnce(
   connect: () => Connection,
   environment: MirrorEnvironment,
   command: NamedLegs | null,
-): Promise<string[]> {
+): Promise<Adjusted> {
   const { name } = declaration;
   const device = await readMirror(name, environment);
   const mirror = device.lines.length === 1 ? parseMirrorLine(device.lines[0] as string) : null;
@@ -84,6 +93,8 @@ async function adjustOnce(
   const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
   const needsNewLog = plan.added.length > 0 || !(await canForget(plan.forgotten, mirror.log, connect));
   const copy = needsNewLog ? ', and the first leg is copied in full' : '';
+  const wasExpected = found.known !== null && found.known.devices.length > plan.kept.length;
+  const abandoned = needsNewLog && wasExpected ? plan.away : [];
   const changes = [
     ...plan.added.map(({ path }) => `${path} is now a leg, and gets a full resync`),
     ...plan.returned.map(({ path }) => `${path} is a leg again, and gets the writes that it missed`),
@@ -92,15 +103,19 @@ async function adjustOnce(
       .filter((leg) => leg !== standInPath(name))
       .map((leg) => `${leg} is no longer a leg`),
     ...plan.forgotten.map((leg) => `${leg.name} is no longer expected back${copy}`),
+    ...abandoned.map(
+      (path) => `${path} does not return by itself any more. Once it works: dmlogctl leg add ${name} <disk>`,
+    ),
     ...(lengthSectors === Number(mirror.lengthSectors)
       ? []
       : [`it has ${lengthSectors} sectors instead of ${mirror.lengthSectors}`]),
   ];
-  if (changes.length === 0) return [];
+  if (changes.length === 0) return UNCHANGED;
   if (mirror.log.type?.startsWith('clustered') === true) {
     const growth = { name, mirror, found, sectors: lengthSectors, dryRun: flags.dryRun === true };
     const onlyGrows = changes.length === 1 && lengthSectors > Number(mirror.lengthSectors);
-    if (onlyGrows && logDeviceOf(mirror.log) !== null) return growShared(growth, connect, environment);
+    if (onlyGrows && logDeviceOf(mirror.log) !== null)
+      return { ...UNCHANGED, changes: await growShared(growth, connect, environment) };
     throw new CommandFailure(
       ExitCode.USAGE,
       `${name} is clustered, and must have the same legs on all nodes at any time: dmlogctl leg replace|add|remove changes them everywhere. For other changes take it down everywhere, change its declaration, and bring it up again; nothing was changed`,
@@ -112,6 +127,12 @@ async function adjustOnce(
       plan.removed.some(({ device }) => device === command?.removed?.number)
         ? `${name} would have only one working leg: replace ${plan.away.join(' or ') || 'the failed one'} first; nothing was changed`
         : `${name} has one leg: bring the other one back, or replace it; nothing was changed`,
+    );
+  // Nothing would record that such a leg is stale, and a start copies from the first declared one.
+  if (command === null && abandoned.length > 0 && logDeviceOf(mirror.log) === null)
+    throw refusal(
+      `${name} would forget that ${abandoned.join(' and ')} is stale: take that out of the declaration first`,
+      ExitCode.NOT_DONE,
     );
   const shape = { name, lengthSectors, sectorBytes: await liveSectorBytes(live, environment) };
   for (const leg of plan.returned) requireRoom(leg, shape);
@@ -137,7 +158,7 @@ async function adjustOnce(
   };
   if (flags.dryRun === true) {
     environment.out(switchLines(device, await next()));
-    return [];
+    return UNCHANGED;
   }
   const forgetting: ChangeLines = async () => {
     const lines = await next();
@@ -151,14 +172,7 @@ async function adjustOnce(
     ),
   );
   if (device.name !== name) await untilGrown(name, lengthSectors, environment);
-  const wasExpected = found.known !== null && found.known.devices.length > plan.kept.length;
-  const unexpected = needsNewLog && wasExpected ? plan.away : [];
-  return [
-    ...changes,
-    ...unexpected.map(
-      (path) => `${path} does not return by itself any more. Once it works: dmlogctl adjust ${name}`,
-    ),
-  ];
+  return { changes, abandoned };
 }
 
 /** Whether the daemon can take these missing legs off its record. It knows them only by an identity of their own. */

@@ -37,7 +37,7 @@ export function adjust(
       ...(isBare ? await adjustLog(declaration, flags, environment) : []),
       ...(await adjustLogs(declaration, flags, connect, environment)),
       ...(declaration.directWrites === true ? [] : await adjustWrites(declaration, flags, environment)),
-      ...(isBare ? await adjustLive(declaration, flags, connect, environment) : []),
+      ...(isBare ? (await adjustLive(declaration, flags, connect, environment)).changes : []),
       ...(await adjustNeedsLog(declaration, flags, environment)),
       ...(await adjustReads(await withRequiredReads(declaration, environment), flags, environment)),
       ...(declaration.directWrites === true ? await adjustWrites(declaration, flags, environment) : []),

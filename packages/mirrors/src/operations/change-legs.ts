@@ -1,10 +1,9 @@
-import { basename } from 'node:path';
 import { persistentName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { parseMirrorLine } from '@dmlog/device-mapper';
 import { isClustered, isLabelled } from '@dmlog/device-mapper/internal';
 import { missingLegs } from '@dmlog/legs/internal';
-import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
+import { findDeclared, isNamedBy, liveDeclaration } from '../checks/declared-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import {
   declaredNames,
@@ -101,13 +100,14 @@ async function changeLocalLegs(
       path === undefined ? null : probeLeg(path, environment).catch(() => null),
     ),
   );
-  const changes = await adjustLive({ ...before, legs }, flags, connect, environment, {
+  const { changes, abandoned } = await adjustLive({ ...before, legs }, flags, connect, environment, {
     typed,
     added,
     removed,
   });
   environment.out(changes.map((text) => `${before.name}: ${text}\n`).join(''));
-  return legs;
+  // Without a log device, the next start would take such a leg for complete.
+  return legs.filter((leg) => !abandoned.includes(leg));
 }
 
 /** @throws CommandFailure if the old device is not a leg, or too few legs would be left. */
@@ -170,10 +170,7 @@ async function isInTable(
   return (await liveDeclaration(name, environment)).legs.includes(number ?? '');
 }
 
-/**
- * Whether `word` means a missing leg that only the record lists, as in an undeclared mirror. A pulled disk is known by
- * its name or identity.
- */
+/** Whether `word` means a missing leg that only the record lists, as in an undeclared mirror. */
 async function isUndeclaredMissing(
   word: string,
   device: ProbedDevice | null,
@@ -182,9 +179,7 @@ async function isUndeclaredMissing(
 ): Promise<boolean> {
   const { known } = await findDeclared(declaration, environment);
   if (known === null || declaration.legs.length !== known.inTable) return false;
-  return missingLegs(known).some(({ name, identity }) =>
-    device === null
-      ? basename(word) === name || word === identity
-      : identity !== null && identity === device.leg?.identity,
+  return missingLegs(known).some((leg) =>
+    device === null ? isNamedBy(leg, word) : leg.identity !== null && leg.identity === device.leg?.identity,
   );
 }

@@ -1,8 +1,9 @@
 import { persistentName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { legsIn } from '@dmlog/device-mapper';
+import { missingLegs } from '@dmlog/legs/internal';
 import type { ImageRecord } from '@dmlog/log';
-import { findDeclared } from '../checks/declared-legs.js';
+import { findDeclared, isNamedBy } from '../checks/declared-legs.js';
 import { requireFit, requireRoom, sectorBytesOf } from '../checks/device-fit.js';
 import { compareLeg, hasLegIdOnly, signaturesOf } from '../checks/leg-comparison.js';
 import { requireEmpty } from '../checks/mirror-checks.js';
@@ -41,7 +42,7 @@ export async function changeSharedLegs(
     );
   const added = change.new === undefined ? null : await probeDevice(change.new, environment);
   const old = change.old === undefined ? null : await probeDevice(change.old, environment).catch(() => null);
-  const remove = change.old === undefined ? null : identityToRemove(record, old, added);
+  const remove = change.old === undefined ? null : identityToRemove(record, change.old, old, added);
   if (remove === undefined)
     throw new CommandFailure(
       ExitCode.USAGE,
@@ -114,11 +115,14 @@ const isRecorded = (record: ImageRecord, device: ProbedDevice | null): boolean =
 /** Null: it was replaced already, perhaps from another node. Undefined: no leg can be meant. */
 function identityToRemove(
   record: ImageRecord,
+  word: string,
   old: ProbedDevice | null,
   added: ProbedDevice | null,
 ): string | null | undefined {
   const isGone = old === null || old.number === added?.number;
   if (!isGone && isRecorded(record, old)) return old.leg?.identity;
+  const [named, ...namesakes] = old === null ? missingLegs(record).filter((leg) => isNamedBy(leg, word)) : [];
+  if (named !== undefined && namesakes.length === 0) return named.identity;
   if (isRecorded(record, added)) return null;
   const missing = record.legs.slice(record.inTable);
   return isGone && missing.length === 1 ? missing[0] : undefined;
