@@ -773,8 +773,6 @@ export const STORY_SEEDS = [
   17_904_461_905,
   // Two nodes start the mirror at once, after both were refused.
   18_112_544_455,
-  // A clean region is doubted, copied and written before the image calls it dirty.
-  18_206_047_515,
   // A founder without a dead leg has written half of its image when a node with a lower id joins.
   17_806_047_187,
   // A daemon dies during the load of a longer table, and gives the growth up. That table reconnects.

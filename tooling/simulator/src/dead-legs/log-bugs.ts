@@ -33,6 +33,12 @@ const SPARED_STARTS: readonly Mutation[] = [
   ),
 ];
 
+const EARLY_TRANSFER = change(
+  'cluster/src/node/participation.ts',
+  'hasHeir && image?.isFoundersRecordDue !== true',
+  'hasHeir',
+);
+
 /** Planted bugs of a mirror that goes on without its log device. */
 export const LOG_BUGS: readonly Mutation[] = [
   {
@@ -145,13 +151,12 @@ export const LOG_BUGS: readonly Mutation[] = [
     file: 'packages/cluster/src/node/replica-core.ts',
     find: 'return member.disk.marks < Math.max(state.demotedAt, state.givenUpAt);',
     replace: 'return false;',
+    given: [EARLY_TRANSFER],
   },
   {
+    ...EARLY_TRANSFER,
     name: "dead log: transfer the writer's role before the founder's record",
     seed: 17_806_047_187,
     on: 'shared dead legs',
-    file: 'packages/cluster/src/node/participation.ts',
-    find: 'hasHeir && image?.isFoundersRecordDue !== true',
-    replace: 'hasHeir',
   },
 ];
