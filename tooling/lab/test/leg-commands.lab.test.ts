@@ -100,6 +100,17 @@ it('waits for a new leg while another one is dropped, but not once the new one i
   expect(`${code} ${stderr}`).toMatch(/^75 .*the new leg d has failed/);
 });
 
+it('repairs from no dead leg, and does not wait for a lone leg to come into sync', async () => {
+  const rig = await start(['a', 'b']);
+  await rig.fail('b');
+  const repair = await rig.ctl(`scrub m --rate max --repair ${path('b')}`, false);
+  expect(`${repair.code} ${repair.stderr}`).toMatch(/^75 .*cannot be repaired from it/);
+  await lose(rig, 'b');
+  await hasLegs(rig, 'a complete, b missing');
+  const { code, stderr } = await rig.ctl(`leg add m ${path('a')}`, false);
+  expect(`${code} ${stderr}`).toMatch(/^75 .*is the only working leg/);
+});
+
 it('does not copy from a first leg that fails only writes, if the log is in memory', async () => {
   const rig = await start(['a', 'b'], '');
   await rig.machine.run(writeBlock());

@@ -110,12 +110,19 @@ const needsReload = ({ state, cluster, needsTable }: LogStatus): boolean =>
 const isComplete = ({ legs = [] }: LogStatus, leg: Goal['added']): boolean =>
   leg != null && legs.some(({ state, deviceNumber }) => state === 'complete' && deviceNumber === leg);
 
-/** @throws CommandFailure if the daemon has dropped the leg that was just added. */
+/** @throws CommandFailure if the daemon has dropped the leg that was just added, or all others. */
 function requireAdded(log: LogStatus, added: string | null): void {
   const { state, legs = [] } = log;
   const own = legs.filter(({ deviceNumber }) => added !== null && deviceNumber === added);
   const [leg] = own;
-  if (state !== 'live' || leg === undefined || own.some((one) => one.state !== 'missing')) return;
+  if (state !== 'live' || leg === undefined) return;
+  // A local mirror with one leg is never in sync.
+  if (log.cluster === undefined && isComplete(log, added) && missingOf(log).length === legs.length - 1)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${leg.name} has all data, and is the only working leg of ${nameOf(log)}: see dmlogctl status`,
+    );
+  if (own.some((one) => one.state !== 'missing')) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
     `the new leg ${leg.name} has failed, and ${nameOf(log)} goes on without it. Check the disk, or name another: dmlogctl leg replace ${shellQuote(nameOf(log))} <that leg> <new>`,

@@ -54,6 +54,25 @@ export async function legNamed(
   return number;
 }
 
+/** @throws CommandFailure if the leg has died. An idle mirror does not notice, and would get it as its first leg. */
+export async function requireLiveSource(
+  source: string,
+  { name, legs }: ScrubbedMirror,
+  { unreadable }: ScrubReport,
+  { isLegReadable }: MirrorEnvironment,
+): Promise<void> {
+  const leg = legs.find(({ number }, at) => number === source && unreadable.includes(at));
+  if (
+    leg === undefined ||
+    (await isLegReadable?.({ device: source, offsetSectors: leg.offsetSectors })) !== false
+  )
+    return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${source} cannot be read, so ${name} cannot be repaired from it: name another leg; nothing was copied`,
+  );
+}
+
 /**
  * Has the kernel copy these regions from one leg to all others, while the mirror is in use. The kernel copies
  * from the first leg of the table. So the source leg is put first before any region is made dirty.

@@ -19,7 +19,14 @@ import { readLiveLog } from '../labels/disks.js';
 import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { Checkpoint } from './checkpoint.js';
 import { type RegionState, type ScrubReport, scrub } from './compare.js';
-import { copyFrom, legNamed, reportRewritten, rewriteUnreadable, type ScrubbedMirror } from './repair.js';
+import {
+  copyFrom,
+  legNamed,
+  reportRewritten,
+  requireLiveSource,
+  rewriteUnreadable,
+  type ScrubbedMirror,
+} from './repair.js';
 
 export const SCRUB_RATE_DEFAULT = '50M';
 /** How often the progress line on a terminal is updated. */
@@ -68,6 +75,7 @@ export async function scrubMirror(
     let mendedCount = 0;
     if (source !== null && report.isComplete && report.different.count > 0) {
       print(textOf(mirror, report));
+      await requireLiveSource(source, mirror, report, environment);
       repaired = report.different;
       await copyFrom(source, mirror, repaired, connection, environment);
       report = await compare(repaired);
