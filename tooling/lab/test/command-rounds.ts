@@ -45,7 +45,7 @@ export class CommandRounds {
   async play(kind: Kind): Promise<void> {
     await this.#create(kind);
     for (let round = 0; round < ROUNDS; round++) {
-      for (let step = 0; step < STEPS; step++) await this.#step(this.#pick(this.#nodes), kind);
+      for (let step = 0; step < STEPS; step++) await this.#step(this.#pick(this.#nodes));
       await this.#repair();
       for (const node of this.#nodes) await node.ctl('down m');
       for (const node of this.#nodes) await node.ctl('up m --wait 1');
@@ -76,14 +76,12 @@ export class CommandRounds {
     return all[between(this.#random, 0, all.length)] as Item;
   }
 
-  async #step(node: Rig, kind: Kind): Promise<void> {
+  async #step(node: Rig): Promise<void> {
     const legs = await legsOf(node);
     const isMember = (leg: Leg): boolean => legs.some(({ name }) => name === leg);
     const member = this.#pick(LEGS.filter(isMember));
     const other = this.#pick(LEGS.filter((leg) => leg !== member));
     const wait = this.#pick(['--no-wait', '--timeout 60', '--timeout 60']);
-    // With a core log only the source of a repair stays complete: docs/concepts/guarantees.md.
-    const repair = kind === 'core' && this.#dead.has(member) ? '' : `--repair ${path(member)}`;
     await this.#pick([
       () => this.#kill(member, legs),
       () => this.#kill(member, legs),
@@ -97,7 +95,10 @@ export class CommandRounds {
           removed: member,
         }),
       () =>
-        this.#run(node, this.#pick(['refresh m', 'recover m --timeout 60', 'scrub m', `scrub m ${repair}`])),
+        this.#run(
+          node,
+          this.#pick(['refresh m', 'recover m --timeout 60', 'scrub m', `scrub m --repair ${path(member)}`]),
+        ),
     ])();
   }
 

@@ -104,7 +104,7 @@ it('`convert` and a scrub end, if they meet a leg that has died unnoticed', asyn
   await rig.becomes('complete', 'complete');
   await rig.ctl('flush m');
   await rig.kill('c');
-  expect((await rig.ctl('scrub m --rate max', false)).stderr).toContain('no leg is left to copy to');
+  expect((await rig.ctl('scrub m --rate max', false)).stderr).toContain('has failed: repair or replace it');
   const { stdout } = await machine.run('dd if=/dev/mapper/m bs=4k count=1 iflag=direct');
   expect(stdout).toBe(BLOCK.toString());
   await machine.powerCut();

@@ -100,11 +100,12 @@ it('waits for a new leg while another one is dropped, but not once the new one i
   expect(`${code} ${stderr}`).toMatch(/^75 .*the new leg d has failed/);
 });
 
-it('repairs from no dead leg, and does not wait for a lone leg to come into sync', async () => {
+it('repairs nothing beside a dead leg, and does not wait for a lone leg to come into sync', async () => {
   const rig = await start(['a', 'b']);
   await rig.fail('b');
   const repair = await rig.ctl(`scrub m --rate max --repair ${path('b')}`, false);
-  expect(`${repair.code} ${repair.stderr}`).toMatch(/^75 .*cannot be repaired from it/);
+  expect(`${repair.code} ${repair.stderr}`).toMatch(/^75 .*has failed: repair or replace it/);
+  expect((await rig.ctl('scrub m --rate max', false)).stderr).toContain('has failed: repair or replace it');
   await lose(rig, 'b');
   await hasLegs(rig, 'a complete, b missing');
   const { code, stderr } = await rig.ctl(`leg add m ${path('a')}`, false);

@@ -54,23 +54,25 @@ export async function legNamed(
   return number;
 }
 
-/** @throws CommandFailure if the leg has died. An idle mirror does not notice, and would get it as its first leg. */
-export async function requireLiveSource(
-  source: string,
+/**
+ * An idle mirror does not notice a dead leg. A repair cannot help it, and would leave only the source complete.
+ *
+ * @throws CommandFailure if the scrub has met such a leg.
+ */
+export async function requireLiveLegs(
   { name, legs }: ScrubbedMirror,
-  { unreadable }: ScrubReport,
+  { unreadableRegions }: ScrubReport,
   { isLegReadable }: MirrorEnvironment,
 ): Promise<void> {
-  const leg = legs.find(({ number }, at) => number === source && unreadable.includes(at));
-  if (
-    leg === undefined ||
-    (await isLegReadable?.({ device: source, offsetSectors: leg.offsetSectors })) !== false
-  )
-    return;
-  throw new CommandFailure(
-    ExitCode.NOT_DONE,
-    `${source} cannot be read, so ${name} cannot be repaired from it: name another leg; nothing was copied`,
-  );
+  for (const [at, { number, offsetSectors }] of legs.entries()) {
+    // The probe alone may have met a bad sector.
+    const failsWidely = (unreadableRegions.get(at)?.count ?? 0) > 1;
+    if (failsWidely && (await isLegReadable?.({ device: number, offsetSectors })) === false)
+      throw new CommandFailure(
+        ExitCode.NOT_DONE,
+        `leg ${number} of ${name} has failed: repair or replace it, then scrub again; nothing was copied`,
+      );
+  }
 }
 
 /**
@@ -117,14 +119,16 @@ export async function copyFrom(
  */
 export async function rewriteUnreadable(
   mirror: ScrubbedMirror,
-  { mendable, different }: ScrubReport,
+  report: ScrubReport,
   compare: (regions: RegionBitmap) => Promise<ScrubReport>,
   connection: Connection,
   environment: MirrorEnvironment,
 ): Promise<number> {
+  const { mendable, different } = report;
   const before = different.count;
   for (const [leg, regions] of mendable) {
     try {
+      await requireLiveLegs(mirror, report, environment);
       const source = await legNamed(mirror.legs[leg]?.number ?? '', [mirror], environment);
       await copyFrom(source, mirror, regions, connection, environment);
     } catch (error) {

@@ -23,7 +23,7 @@ import {
   copyFrom,
   legNamed,
   reportRewritten,
-  requireLiveSource,
+  requireLiveLegs,
   rewriteUnreadable,
   type ScrubbedMirror,
 } from './repair.js';
@@ -75,7 +75,7 @@ export async function scrubMirror(
     let mendedCount = 0;
     if (source !== null && report.isComplete && report.different.count > 0) {
       print(textOf(mirror, report));
-      await requireLiveSource(source, mirror, report, environment);
+      await requireLiveLegs(mirror, report, environment);
       repaired = report.different;
       await copyFrom(source, mirror, repaired, connection, environment);
       report = await compare(repaired);
