@@ -6,6 +6,7 @@ export const FENCE_BUGS: readonly Mutation[] = [
     name: 'fencing: confirm wrongly, though the fence device has failed',
     file: 'packages/daemon/src/cluster/fencing/fencing.ts',
     seed: 2_000_692,
+    variation: 11,
     on: 'fencing',
     find: 'await confirm({ nodeId, lostAtMs: inquiry.lostAtMs });',
     replace: 'await confirm({ nodeId, lostAtMs: inquiry.lostAtMs }).catch(() => {});',

@@ -80,6 +80,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'drop a lease at a death',
     seed: 37,
+    variation: 1,
     file: STATE,
     on: 'cluster',
     find: '    this.release(node);\n    this.orphan(node);\n    this.nodes.delete(nodeId);',
@@ -120,6 +121,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'union of clean after a partition',
     seed: 711,
+    variation: 19,
     file: STATE,
     on: 'late writer',
     find: '    if (node.returning) this.distrust(region);',
@@ -128,6 +130,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'go on with an old state as if nobody had gone on without it',
     seed: 3532,
+    variation: 22,
     file: 'packages/cluster/src/membership/agreement.ts',
     on: 'memory lost',
     find: '    if (doubtful) state.doubtAll(bitmapOf(untouched, state.regionCount));',
@@ -170,6 +173,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'answer without quorum',
     seed: 235,
+    variation: 5,
     file: 'packages/cluster/src/membership/member.ts',
     on: 'cluster',
     find: "return this.#core.phase === 'active' && this.#core.ring.isQuorate;",
@@ -311,6 +315,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'believe that a lost node had seen no flush fail',
     seed: 3184,
+    variation: 14,
     file: 'packages/daemon/src/cluster/replicas/clear-checks.ts',
     on: 'failed flushes in a cluster',
     find: 'this.#init.onNodeLost();',

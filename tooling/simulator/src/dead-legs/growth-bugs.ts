@@ -21,6 +21,7 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     name: 'growth: the longer log waits for a log device that has failed',
     on: 'dead log and shared dead legs',
     seed: 4_420_127,
+    variation: 2,
     file: 'packages/legs/src/failover/growth.ts',
     find: 'isUnanimous || sectors !== tableSectors ? tableSectors : null',
     replace: 'null',

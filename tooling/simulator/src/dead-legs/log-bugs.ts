@@ -44,6 +44,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
     seed: 4_000_004,
+    variation: 4,
     given: [NEVER_TENTATIVE, ...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     file: 'packages/legs/src/cluster/outage-agreement.ts',
     on,
@@ -53,6 +54,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: found the log on the outdated image',
     seed: 4_000_550,
+    variation: 24,
     file: 'packages/cluster/src/image/mirror-record.ts',
     on,
     find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',

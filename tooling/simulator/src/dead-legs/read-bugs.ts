@@ -93,6 +93,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: insist on a table that the kernel refuses',
     seed: 1_001_297,
+    variation: 16,
     given: [UNREAD_LETTERS, TRUSTED_EVENT, ...UNCHECKED_ENDS],
     file: READ_PATH,
     on: 'dead legs',
@@ -113,6 +114,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: answer requests while a sector is rewritten',
     seed: 1_001_524,
+    variation: 27,
     file: 'packages/daemon/src/requests/request-holds.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.legWriteMsMax > 0,
@@ -123,6 +125,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'repair: a local mirror without direct reads keeps its bad sectors',
     seed: 15_109_000_003,
+    variation: 2,
     file: 'packages/daemon/src/local-failover/leg-changer.ts',
     on: 'all faults and dead legs',
     find: 'for (const leg of unread) onFailedRead(mirror.uuid, leg);',
