@@ -246,3 +246,31 @@ it('who takes the image over looks at it once more, as a write of the process be
   daemon.tick(log, 200 + LATE_WRITE_MS);
   expect(isCleanIn(image, 3)).toBe(false);
 });
+
+it('a daemon without its state gives up the regions that it had leased, and keeps them while its kernel may copy', () => {
+  const one = new LoneDaemon('core', { nodes: [1, 2] });
+  const two = new LoneDaemon('core', { beside: one });
+  const log = new ClusteredLog(two.replica, false);
+  one.ask(new ClusteredLog(one.replica, false), 'RESUME');
+  for (const type of ['RESUME', 'GET_RESYNC_WORK'] as const) two.ask(log, type);
+  const [, region] = two.work;
+  two.ask(log, 'SET_REGION_SYNC', region, 1);
+  const stateOf = ({ replica: { state } }: LoneDaemon) => ({
+    isWork: state?.work.get(region),
+    isBelieved: state?.believed.get(region),
+    lessee: state?.lessee(region),
+  });
+  expect([two.isInSync(log, region), stateOf(one)]).toEqual([
+    1,
+    { isWork: true, isBelieved: false, lessee: 2 },
+  ]);
+
+  const next = new LoneDaemon('core', { before: two, beside: one });
+  const reconnected = new ClusteredLog(next.replica, true);
+  reconnect(next, reconnected);
+  next.send(reconnected, 'IN_SYNC', region);
+  reconnect(next, reconnected);
+  expect(stateOf(one)).toEqual({ isWork: false, isBelieved: true, lessee: 2 });
+  next.ask(reconnected, 'GET_RESYNC_WORK');
+  expect([next.work[0], stateOf(one)]).toEqual([0, { isWork: false, isBelieved: true, lessee: 0 }]);
+});

@@ -32,6 +32,8 @@ export class Recovery {
   #toAnnounce: number[] = [];
   /** Leases that this node has given back because the regions were given up. The state still has them. */
   readonly #givenBack = new Set<number>();
+  /** Leases of a daemon whose state is lost. The kernel may be recovering any of them until it asks for work. */
+  #inherited: readonly number[] = [];
   /** Number of the LEASE on its way, 0 for none. */
   #leaseNumber = 0;
   /**
@@ -77,6 +79,7 @@ export class Recovery {
     effects: ClusterEffects,
     submit: Submit,
   ): void {
+    if (this.#inherited.length > 0) this.#endInherited(state, nodeId, submit);
     if (this.#isDaemonCopying()) return effects.pair(this.handedOut < 0 ? 0 : 1, Math.max(this.handedOut, 0));
     if (this.isHeld) return this.#deny(state, nodeId, effects, submit);
     const region = this.#next(state, nodeId);
@@ -90,6 +93,17 @@ export class Recovery {
     if (this.#leaseNumber === 0) this.#lease(submit);
     this.#waiters.push({ seq, port });
     effects.later();
+  }
+
+  /** The caller has these leased regions given up. */
+  inherit(leases: readonly number[]): void {
+    this.#inherited = [...leases];
+  }
+
+  #endInherited(state: ReplicatedState, nodeId: number, submit: Submit): void {
+    this.#inherited = [];
+    this.#giveBack(state, nodeId);
+    if (this.hasAnnouncements) submit([]);
   }
 
   /** Ends the region under way, and gives the other leases back: a suspend of another node would wait. */
@@ -146,7 +160,7 @@ export class Recovery {
     for (const region of this.#givenBack) if (!leases.includes(region)) this.#givenBack.delete(region);
     for (const region of leases) {
       if (state.work.get(region) || region === this.handedOut || this.#givenBack.has(region)) continue;
-      if (this.copying.has(region)) continue;
+      if (this.copying.has(region) || this.#inherited.includes(region)) continue;
       this.#givenBack.add(region);
       this.#toAnnounce.push(region);
     }
@@ -195,6 +209,7 @@ export class Recovery {
    */
   stop(state: ReplicatedState | null, nodeId: number, effects: ClusterEffects): boolean {
     this.handedOut = -1;
+    this.#inherited = [];
     this.#answer(-1, effects);
     return !this.#isDaemonCopying() && this.#mayRelease(state, nodeId);
   }

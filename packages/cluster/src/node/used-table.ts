@@ -3,19 +3,26 @@
  * region for written for good, so the node doubts only written ones (rule: ever dirty means written).
  */
 
-import { cloneBitmap, type RegionBitmap } from '@dmlog/bitmap';
+import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
 import { bootIdWords, type Entry, EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ReplicaCore } from './replica-core.js';
 
 /** For a table whose marks were lost with a daemon. */
 export function reconnectEntries(core: ReplicaCore, state: ReplicatedState, isFounder: boolean): Entry[] {
-  const marks = unknownMarks(core, state);
-  if (!isFounder) return marks;
-  // The kernel may assume any of these regions in sync. It would then write one leg without asking whether
-  // another node recovers the region.
-  const work = cloneBitmap(state.work);
-  return [...marks, ...runEntries(EntryType.BROUGHT_IN_SYNC, work, bootIdWords(core.bootId))];
+  // The kernel may assume these regions in sync, and write them without asking whether some node recovers them.
+  const believed = isFounder ? cloneBitmap(state.work) : inheritLeases(core, state);
+  const beliefs = runEntries(EntryType.BROUGHT_IN_SYNC, believed, bootIdWords(core.bootId));
+  return [...unknownMarks(core, state), ...beliefs];
+}
+
+/** The earlier daemon may have called a leased region in sync, and died before the group heard of its copy. */
+function inheritLeases(core: ReplicaCore, state: ReplicatedState): RegionBitmap {
+  const leases = isKnown(core, state) ? (state.nodes.get(core.nodeId)?.leases ?? []) : [];
+  core.recovery.inherit(leases);
+  const regions = new RegionBitmap(state.regionCount);
+  for (const region of leases) regions.set(region);
+  return regions;
 }
 
 /** For a table that was suspended, and whose kernel goes on writing some regions on one leg. */
