@@ -1,10 +1,14 @@
-import { type DiskLog, Effects } from '@dmlog/log';
+import { type DiskLog, Effects, writeHeader } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { pino } from 'pino';
 import { expect, it, vi } from 'vitest';
+import { writeImageRecord } from '../../log/src/image-record.js';
 import type { LabelledLegs } from '../src/devices/opened-store.js';
+import type { SurvivorProbe } from '../src/local-failover/survivor-check.js';
 import { TableFacts } from '../src/local-failover/table-facts.js';
 import { HeldTableQueries } from '../src/logs/held-table-queries.js';
+import { leg, Machine, mirror } from './helpers/mirror-machine.js';
 
 const logger = pino({ enabled: false });
 const LEGS = ['dead', 'complete', 'stale'].map((name) => ({
@@ -217,4 +221,82 @@ it.each([
   });
   expect(await answered).toBe(answer);
   expect(error).toHaveBeenCalledTimes(Number(answer === 'waits'));
+});
+
+type HeldTable = ConstructorParameters<typeof HeldTableQueries>[0];
+
+/** The answer to a read of region 0, under a table whose writes wait at the gate. */
+function answerOf(table: Partial<HeldTable>, working: readonly string[]): Promise<string> {
+  const facts = new TableFacts(null);
+  facts.recordHeld(false);
+  const use = async ({ deviceNumber }: { deviceNumber: string }): Promise<void> => {
+    if (!working.includes(deviceNumber)) throw new Error('EIO');
+  };
+  return new Promise((resolve) => {
+    const queries = new HeldTableQueries({
+      ...{
+        uuid: 'LVM-m',
+        legs: null,
+        memory: null,
+        labelled: undefined,
+        probe: undefined,
+        hasFailover: true,
+      },
+      disk: { regionCount: 1, parameters: { regionSizeSectors: 8, targetSectors: 8 } } as DiskLog,
+      canRead: async (deviceNumber) => working.includes(deviceNumber),
+      facts,
+      logger,
+      reply: () => resolve('waits'),
+      whenServed: (run) => run(),
+      copies: {
+        replyValue: (_seq, _port, value) => resolve(value === 1 ? 'yes' : 'no'),
+        openLegs: async (places) =>
+          places.map((place) => ({
+            place,
+            read: () => use(place),
+            write: () => use(place),
+            close: async () => {},
+          })),
+      },
+      ...table,
+    });
+    queries.takes(QUERY, 0);
+  });
+}
+
+it.each([
+  ['waits if the first leg is dead', ['complete'], 'waits'],
+  ['goes to a first leg that works', ['dead', 'complete'], 'no'],
+  ['fails if no leg works', [], 'no'],
+])('without a proof that its legs are current, a read %s', async (_, working, answer) => {
+  const unproven = () => Promise.reject(new Error('a leg is missing'));
+  const labelled = { isUnproven: true, survey: async () => LEGS, readRecord: unproven, findLog: unproven };
+  expect(await answerOf({ labelled: labelled as unknown as LabelledLegs }, working)).toBe(answer);
+});
+
+it.each([
+  ['if that leg is dead, and the region is clean', { isClean: true }, 'yes'],
+  ['not if the region is dirty', { isClean: false }, 'no'],
+  ['not if that leg is new', { isClean: true, isNew: true }, 'no'],
+])('the kernel may try the stale last leg of a bare table %s', async (_, given, answer) => {
+  const { isClean, isNew = false } = given as { isClean: boolean; isNew?: boolean };
+  const devices = [leg(0, { staleSince: 1 }), leg(1), leg(2, { name: 'sdc', staleSince: 1, isNew })];
+  const parameters = { regionCount: 1, regionSizeSectors: 8, targetSectors: 8 };
+  const image = new Uint8Array(BITMAP_OFFSET + 512);
+  writeHeader(image, 1);
+  writeImageRecord(image, { ...parameters, madeByNosync: false, devices, inTable: 3, boot: null });
+  image[BITMAP_OFFSET] = Number(isClean);
+  const line = mirror('3 4008:0 0 4008:16 0 4008:32 0');
+  const table = {
+    disk: { regionCount: 1, parameters, image } as unknown as DiskLog,
+    legs: { survey: async () => devices } as unknown as HeldTable['legs'],
+    probe: { ask: Object.assign(new Machine(), { line, letters: 'RAA' }).run } as unknown as SurvivorProbe,
+    store: {
+      readImage: (target: Uint8Array, done: (error: null) => void) => {
+        target.set(image);
+        done(null);
+      },
+    },
+  };
+  expect(await answerOf(table, ['4008:16'])).toBe(answer);
 });

@@ -5,7 +5,7 @@ import { planStart } from '@dmlog/legs/internal';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
 import { legsOf } from '../src/devices/leg-flusher.js';
-import { AbandonedTable } from '../src/local-failover/abandoned-table.js';
+import { AbandonedTable, clearFailoverTable } from '../src/local-failover/abandoned-table.js';
 import { leg, Machine, mirror } from './helpers/mirror-machine.js';
 
 afterEach(() => void vi.useRealTimers());
@@ -74,6 +74,17 @@ describe('after a daemon has ended in the middle of an exchange', () => {
     expect(machine.did).toEqual([]);
     vi.advanceTimersByTime(5000);
     await left.deviceOf(run, 'LVM-m', isUrgent);
+    expect(machine.did).toEqual(did);
+  });
+
+  it.each([
+    ['clears a table without a failed leg', otherLegs, 'AD', ['clear m']],
+    ['clears a table without the log device', withLogOn(otherLegs, null), 'AA', ['clear m']],
+    ['leaves a table with other legs, if none has failed', otherLegs, 'AA', []],
+    ['leaves a longer table', longer, 'AD', []],
+  ])('a reload %s', async (_, waiting, letters, did) => {
+    const machine = Object.assign(new Machine(), { waiting, letters });
+    expect(await clearFailoverTable(machine.run, 'LVM-m')).toBe(did.length > 0);
     expect(machine.did).toEqual(did);
   });
 

@@ -31,6 +31,8 @@ const FORCED = {
     'The image cannot tell an unwritten clear from the mark of an absent node. After all daemons were down, such a region is resynced.',
   'default-leg-read':
     'After a failed write the kernel reads that region from its default leg without asking the log, even if that leg is dead.',
+  'dead-stale-read':
+    'A table was loaded before its first and last legs died, and resumed after that. For a dirty region "in sync" would risk a read from the last leg, and "not in sync" fails it.',
 } as const;
 
 /** Faults of the product that md lacks, and gaps of the model. Each is to be mended, and its excuse removed. */

@@ -781,4 +781,14 @@ export const STORY_SEEDS = [
   18_107_022_344,
   // Both legs fail. The node whose report had chosen the survivor leaves in the halt.
   18_310_136_785,
+  // A clusterd copies a region, lets its kernel write there, and loses its state before the group hears of the copy.
+  18_710_332_373,
+  // A daemon loses its state while its table without a dead leg is loaded.
+  18_713_180_724,
+  // After a lost state one of three legs differs. The first dies in the rebuild.
+  17_711_549_444,
+  // After a lost state two of three labelled legs are gone, and there is no witness.
+  17_111_415_477,
+  // The first and the last leg die between the load of a table and its resume.
+  11_701_001_030,
 ];

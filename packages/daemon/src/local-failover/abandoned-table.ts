@@ -1,5 +1,5 @@
 import { type Dmsetup, type LiveDevice, parseLines, withLegs } from '@dmlog/device-mapper';
-import { deviceOf, withLogInMemory } from '../failover/tables.js';
+import { deviceOf, readLegHealth, withLogInMemory } from '../failover/tables.js';
 
 /** A running command resumes the table that it has loaded within this time. */
 const ABANDONED_MS = 2000;
@@ -15,14 +15,16 @@ const inactiveLines = async (run: Dmsetup, device: LiveDevice | null): Promise<s
   device?.state === 'waiting' ? parseLines(await run(['table', '--inactive', device.name])) : [];
 
 /**
- * Clears the table with which an earlier daemon was about to give up a log device. Call it under the table lock.
- * Returns whether there was one.
+ * Clears the table with which an earlier daemon was about to give up a failed leg or a log device. Call it under the
+ * table lock. Returns whether there was one.
  */
-export async function clearTableWithoutLog(run: Dmsetup, uuid: string): Promise<boolean> {
+export async function clearFailoverTable(run: Dmsetup, uuid: string): Promise<boolean> {
   const device = await deviceOf(run, uuid);
   const lines = await inactiveLines(run, device);
-  if (device === null || withoutLegs(lines) === withoutLegs(device.lines)) return false;
-  if (!mayBeDaemons(lines, device, uuid)) return false;
+  if (device === null || !mayBeDaemons(lines, device, uuid)) return false;
+  const keepsLog = withoutLegs(lines) === withoutLegs(device.lines);
+  if (keepsLog && (await readLegHealth(run, device, uuid)).every(({ health }) => health === 'A'))
+    return false;
   await run(['clear', device.name]);
   return true;
 }

@@ -4,6 +4,7 @@ import { legReadNext, type SeenLeg, suitsCopier } from '@dmlog/legs/internal';
 import {
   type DiskLog,
   type ImageRecord,
+  isCleanIn,
   type RecordedLeg,
   type RecordedLegs,
   readImageRecord,
@@ -23,6 +24,11 @@ import { openRecordingLegs } from '../resync/guarded-legs.js';
 import { writableLegs } from '../resync/open-legs.js';
 
 const REPEAT_MS = 1000;
+
+interface StoredImage {
+  readonly image: Uint8Array;
+  readonly record: ImageRecord;
+}
 
 interface HeldTable {
   readonly reply: LateReply;
@@ -60,7 +66,7 @@ export class HeldTableQueries {
   #seen: readonly SeenLeg[] = [];
   /** A refused log is restored without its image. */
   readonly #lacksImage: boolean;
-  #record: ImageRecord | null = null;
+  #stored: StoredImage | null = null;
 
   constructor(table: HeldTable) {
     this.#table = table;
@@ -102,7 +108,7 @@ export class HeldTableQueries {
     const [first, ...others] = await this.#copies.copy(region);
     if (first !== true && (await this.#readsStaleFirst(region, this.#copies))) return null;
     if (!facts.mayReadStale || (others.length > 0 && !others.includes(false))) return true;
-    if (!others.includes(true) && facts.hasGate) return false;
+    if (!others.includes(true) && facts.hasGate) return (await this.#awaitsProof(region)) ? null : false;
     this.#seen = await this.#readLetters().catch(() => this.#seen);
     if (disk.hasLostState && this.#isReadBesideWrites)
       return (await this.#reachesReadable(region, this.#copies)) || null;
@@ -140,6 +146,18 @@ export class HeldTableQueries {
     return isRead;
   }
 
+  /** Whether "no" would fail a read that another leg may serve, once a missing leg or the witness is back. */
+  async #awaitsProof(region: number): Promise<boolean> {
+    const { labelled } = this.#table;
+    if (labelled?.isUnproven !== true || (await labelled.findLog().catch(() => null)) !== null) return false;
+    this.#seen = await this.#readLetters().catch(() => this.#seen);
+    const legs = (await labelled.survey().catch(() => null)) ?? [];
+    const [isFirstRead, ...areRead] = await Promise.all(
+      legs.map((leg, at) => (this.#seen[at]?.health ?? 'A') === 'A' && this.#isReadable(leg, region)),
+    );
+    return isFirstRead === false && areRead.includes(true);
+  }
+
   /** A held write keeps its "yes", and the kernel then reads that region without asking (rule: no read beside an uncopied write). */
   get #isReadBesideWrites(): boolean {
     return this.#table.labelled !== undefined && !this.#table.hasFailover;
@@ -167,7 +185,7 @@ export class HeldTableQueries {
   /**
    * Whether the kernel would fail on a dead leg, and then ask again for a later one. A labelled leg is read that early
    * only if it was complete when the table was loaded, and without a letter it has missed no write since. A bare leg
-   * may be stale, so it must be gone for good.
+   * may work again at any moment, so it must be gone for good, or have the region.
    */
   async #readsDeadLeg(region: number, others: readonly boolean[]): Promise<boolean> {
     const { labelled, legs, uuid } = this.#table;
@@ -176,7 +194,19 @@ export class HeldTableQueries {
     if (!hasLater) return false;
     const leg = (await (labelled?.survey() ?? legs?.survey?.(uuid))?.catch(() => null))?.[place];
     if (leg === undefined) return false;
-    return labelled === undefined ? leg.isPulled === true : !(await this.#isReadable(leg, region));
+    if (labelled === undefined && leg.isPulled === true) return true;
+    return (
+      (labelled !== undefined || (await this.#hasKept(leg, region))) && !(await this.#isReadable(leg, region))
+    );
+  }
+
+  /** A stale bare leg that is not new lacks only dirty regions. */
+  async #hasKept({ identity }: SurveyedLeg, region: number): Promise<boolean> {
+    const { disk, memory, facts } = this.#table;
+    const stored = identity === null || !facts.hasGate || memory?.hasStale ? null : await this.#readStored();
+    if (stored?.record.regionSizeSectors !== disk.parameters.regionSizeSectors) return false;
+    const [entry, twin] = stored.record.devices.filter((leg) => leg.identity === identity);
+    return entry?.isNew === false && twin === undefined && isCleanIn(stored.image, region);
   }
 
   async #isReadable({ deviceNumber, offsetSectors }: SurveyedLeg, region: number): Promise<boolean> {
@@ -223,16 +253,19 @@ export class HeldTableQueries {
     const saved = memory?.saved ?? null;
     if (saved !== null && saved.stamp === undefined) return saved;
     // A restored log finds its state file only by its uuid, so any other file might outdate the image.
-    if (this.#lacksImage && (saved !== null || memory?.hasStale !== true))
-      this.#record ??= await this.#readRecord();
-    const record = this.#record ?? readImageRecord(disk.image);
+    if (this.#lacksImage && (saved !== null || memory?.hasStale !== true)) await this.#readStored();
+    const record = this.#stored?.record ?? readImageRecord(disk.image);
     return saved === null || saved.stamp === record?.stamp ? record : null;
   }
 
-  #readRecord(): Promise<ImageRecord | null> {
+  /** One good read is enough, because a refused log writes nothing. */
+  async #readStored(): Promise<StoredImage | null> {
     const { store, disk } = this.#table;
-    if (store == null) return Promise.resolve(null);
-    return readStoredRecord(store, alignedBuffer(disk.image.byteLength));
+    if (this.#stored !== null || store == null) return this.#stored;
+    const image = alignedBuffer(disk.image.byteLength);
+    const record = await readStoredRecord(store, image);
+    if (record !== null) this.#stored = { image, record };
+    return this.#stored;
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
-import { clearTableWithoutLog } from '../local-failover/abandoned-table.js';
+import { clearFailoverTable } from '../local-failover/abandoned-table.js';
 import { Reloader } from './reloader.js';
 import type { ServedLog } from './served-log.js';
 
@@ -16,7 +16,7 @@ export class LocalReloads {
 
   constructor(run: Dmsetup | null, logger: Logger, lock?: TableLock) {
     this.#logger = logger;
-    this.#reloader = run === null ? null : new Reloader(run, logger, lock, clearTableWithoutLog);
+    this.#reloader = run === null ? null : new Reloader(run, logger, lock, clearFailoverTable);
   }
 
   /** An arrow function, because logs get it as a callback. */

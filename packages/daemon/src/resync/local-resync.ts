@@ -20,7 +20,7 @@ import {
   type RecordedLeg,
   readImageRecord,
 } from '@dmlog/log';
-import { type ImageSubject, isComplete, isCopying, judgeRecord } from '@dmlog/log/internal';
+import { type ImageSubject, isComplete, isCopying, judgeRecord, matchLegs } from '@dmlog/log/internal';
 import { endsEarlierIo, hasReadsInFlight } from '../devices/earlier-writes.js';
 import { mayWriteLegs } from '../devices/live-mirror.js';
 import type { Legs } from '../devices/opened-store.js';
@@ -31,7 +31,7 @@ import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
-import { areSourcesEqual } from './equal-sources.js';
+import { findEqualSources } from './equal-sources.js';
 import { openRecordingLegs } from './guarded-legs.js';
 import type { OnDemandInit } from './on-demand-rebuild.js';
 import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
@@ -268,7 +268,7 @@ export class LocalResync {
     return others.every(({ log }) => log.state === 'suspended') ? legs : [];
   }
 
-  /** The image's record, if a comparison shows that its complete legs are still equal. Pulled ones become stale. */
+  /** The image's record, if a comparison shows that some complete legs still equal the first. The others become stale. */
   async #provenRecord(disk: DiskLog, subject: ImageSubject): Promise<ImageRecord | null> {
     const { otherTables, legs, uuid } = this.#init;
     const isOwnLog = otherTables().length > 0 || disk.parameters.syncMode === 'default';
@@ -278,16 +278,18 @@ export class LocalResync {
     if (stored?.regionSizeSectors !== disk.parameters.regionSizeSectors) return null;
     const table = (await legs?.survey?.(uuid).catch(() => null)) ?? [];
     const pulled = table.flatMap(({ deviceNumber, isPulled }) => (isPulled === true ? deviceNumber : []));
-    const devices = stored.devices.map((leg) =>
-      pulled.includes(leg.deviceNumber ?? '') ? { ...leg, staleSince: subject.now ?? 1 } : leg,
-    );
+    const stale = (leg: RecordedLeg): RecordedLeg => ({ ...leg, staleSince: subject.now ?? 1 });
+    const devices = stored.devices.map((leg) => (pulled.includes(leg.deviceNumber ?? '') ? stale(leg) : leg));
     const record = { ...stored, devices, tracksLegs: true };
     const sources = planResync(record, subject, true).legs.flatMap((at) => subject.devices?.[at] ?? []);
     const places = sources.flatMap(({ deviceNumber, ...leg }) =>
       deviceNumber === null ? [] : { ...leg, deviceNumber },
     );
     if (places.length < sources.length) return null;
-    return (await areSourcesEqual(disk, places, this.#init.openLegs ?? openLegs)) ? record : null;
+    const equal = await findEqualSources(disk, places, this.#init.openLegs ?? openLegs);
+    if (equal.length === 0) return null;
+    const proven = matchLegs(record, equal, subject.boot ?? null);
+    return { ...record, devices: devices.map((leg) => (proven.includes(leg) ? leg : stale(leg))) };
   }
 
   /** Call it while the record still has the sources as complete. Null: it is not known that they are. */

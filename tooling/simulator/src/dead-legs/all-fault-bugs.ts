@@ -321,8 +321,8 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     seed: 9_409_000_790,
     on: 'all faults and dead legs',
     file: 'packages/daemon/src/logs/held-table-queries.ts',
-    find: '? leg.isPulled === true :',
-    replace: '? false :',
+    find: '&& leg.isPulled === true) return true;',
+    replace: '&& leg.isPulled === true) return false;',
   },
   {
     name: 'a loaded table takes the image before it is known to be live',
@@ -451,5 +451,13 @@ export const ALL_FAULT_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/local-failover/probe-legs.ts',
     find: ' && (await isReadable(entries[0])) !== false',
     replace: '',
+  },
+  {
+    name: 'a clusterd without its state gives back leases whose regions its kernel may be writing',
+    seed: 18_710_332_373,
+    on: 'all faults and shared dead legs',
+    file: 'packages/cluster/src/node/used-table.ts',
+    find: 'isKnown(core, state) ? (state',
+    replace: 'false ? (state',
   },
 ];

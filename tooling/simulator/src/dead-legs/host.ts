@@ -25,7 +25,7 @@ import { READS_NAME } from './read-device.js';
 import { ReadSites } from './read-site.js';
 import { ROUTES_NAME } from './routes-device.js';
 import type { Site } from './site.js';
-import { mayFailIo, mayLoseBlock } from './sound-legs.js';
+import { mayFailIo, mayLoseBlock, risksStaleRead } from './sound-legs.js';
 import { Turns } from './turns.js';
 
 const OUTDATED = /\/cluster\/.*\.json$/;
@@ -330,6 +330,7 @@ export class Host implements System, MirrorIo {
     } else if (
       (parameters.handlesErrors || !excuse('no-handle-errors')) &&
       !(this.#readsFailedDefault(bio) && excuse('default-leg-read')) &&
+      !(risksStaleRead(this.#site, bio, this.mapper.table) && excuse('dead-stale-read')) &&
       (ledger.faultCount - ledger.survivedCount <= 1 ||
         (this.#site.harm.sound.length > 0 && !mayFailIo(this.#site, bio, this.mapper.table?.paths ?? [])))
     )

@@ -5,6 +5,7 @@ import type { Bio } from '../kernel/bio.js';
 import type { DiskPath } from './disk.js';
 import { keepsAllLegs } from './parameters.js';
 import type { Site } from './site.js';
+import type { Table } from './table.js';
 
 const recordsLegs = ({ parameters }: Site): boolean => keepsAllLegs(parameters) || 'layout' in parameters;
 
@@ -24,4 +25,12 @@ export function mayFailIo(site: Site, { isWrite }: Bio, [first, ...others]: read
     path?.isStandIn === false && !sound.some((disk) => disk === path.disk);
   const hasFailedTarget = others.some((path) => isHarmed(path) && (isFirstAlone || !path.works));
   return !isWrite && isHarmed(first) && hasFailedTarget && excuse('failed-target');
+}
+
+/** A bare table has never taken a write, its first leg is dead, and a leg behind it is dead but may come back. */
+export function risksStaleRead(site: Site, { isWrite, region }: Bio, table: Table | null): boolean {
+  if (isWrite || table === null || table.hasAcknowledgedWrite || 'layout' in site.parameters) return false;
+  const [first, last] = [table.paths[0], table.paths.at(-1)];
+  const isDead = table.paths.length > 2 && first?.works === false && last?.works === false;
+  return isDead && last.disk !== null && !site.logDisk.isClean(region);
 }

@@ -290,7 +290,7 @@ export const STALE_LEG_BUGS: readonly Mutation[] = [
     on: 'all faults and labels',
   },
   {
-    ...change('daemon/src/resync/equal-sources.ts', 'return areEqual === true;', 'return false;'),
+    ...change('daemon/src/resync/equal-sources.ts', 'return found ?? [];', 'return [];'),
     name: 'a drop whose end check finds no daemon makes equal legs stale',
     seed: 2_611_595_118,
     on: 'all faults and labels',
