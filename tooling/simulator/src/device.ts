@@ -349,7 +349,15 @@ export class Device implements MirrorIo, LegIo {
 
   /** What `dmsetup table` says of the live one, as far as a daemon reads it. */
   get tableText(): string {
-    const sectors = (this.kernel.live?.log.regionCount ?? 0) * REGION_SECTORS;
+    return this.#textOf(this.kernel.live);
+  }
+
+  get inactiveText(): string {
+    return this.kernel.inactive === null ? '' : this.#textOf(this.kernel.inactive);
+  }
+
+  #textOf(table: Kernel['live']): string {
+    const sectors = (table?.log.regionCount ?? 0) * REGION_SECTORS;
     return `0 ${sectors} mirror userspace 4 ${this.volume.parameters.uuid} `;
   }
 

@@ -342,7 +342,7 @@ export class Machine {
 
   /** What the daemon's reload hook runs. Devices are called by the uuids of their logs. */
   #dmsetup(args: readonly string[], input: string): Promise<string> {
-    if (args[0] === 'table') {
+    if (args[0] === 'table' && !args.includes('--inactive')) {
       const live = this.devices.filter(({ kernel }) => kernel.live !== null);
       return Promise.resolve(live.map(({ name, tableText }) => `${name}: ${tableText}`).join('\n'));
     }
@@ -359,6 +359,8 @@ export class Machine {
         if (!accepted) reject(new Error('the device is busy'));
       });
     switch (args[0]) {
+      case 'table':
+        return Promise.resolve(device.inactiveText);
       case 'info':
         if (kernel.isOperated) return Promise.resolve('L-sw');
         return Promise.resolve(`${kernel.suspended ? 'L-s' : kernel.hasInactive ? 'LI-' : 'L--'}w`);

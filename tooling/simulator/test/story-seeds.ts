@@ -791,4 +791,6 @@ export const STORY_SEEDS = [
   17_111_415_477,
   // The first and the last leg die between the load of a table and its resume.
   11_701_001_030,
+  // A daemon dies between the load and the resume of its reload.
+  19_100_332_271,
 ];
