@@ -49,6 +49,32 @@ it('replaces one of two dead legs', async () => {
   await hasLegs(rig, 'a complete, c complete');
 });
 
+it.each(['bare', 'labelled'])('gives spares to both dead legs of a %s mirror', async (kind) => {
+  const disks = {
+    a: disk('8M'),
+    b: disk('8M'),
+    c: disk('8M'),
+    d: disk('8M'),
+    log: disk('1M'),
+    log2: disk('8M'),
+  };
+  const modules = ['dm-delay', 'dm-flakey'];
+  const rig = await Rig.boot(lab(), disks, ['a', 'b', 'c', 'd', 'log', 'log2'], { modules });
+  onTestFinished(() => rig.machine.powerCut());
+  await rig.machine.run('mkdir -p /etc/dmlog/mirrors.d; echo one >/etc/machine-id');
+  const legs = ['a', 'b', 'c'].map(path);
+  if (kind === 'bare') await rig.declare(`legs = ${JSON.stringify(legs)}\n${LOG}size = "4M"\n`);
+  await rig.ctl(kind === 'bare' ? 'up m' : `create m ${legs.join(' ')} --size 2M`);
+  await hasLegs(rig, 'a complete, b complete, c complete');
+  await rig.machine.run('cat >>/etc/dmlog/mirrors.d/m.toml', {
+    input: `spares = ${JSON.stringify(['d', 'log2'].map(path))}\nspareAfterSeconds = 0\n`,
+  });
+  await lose(rig, 'b', 'c');
+  await hasLegs(rig, 'a complete, b missing, c missing');
+  await rig.ctl('monitor --once');
+  await hasLegs(rig, 'a complete, d complete, log2 complete');
+});
+
 it('grows, and removes a leg, while another one is dead', async () => {
   const rig = await start(['a', 'b', 'c', 'd']);
   await lose(rig, 'd');

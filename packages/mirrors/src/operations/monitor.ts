@@ -9,7 +9,7 @@ import type { Declaration } from '../declarations/schema.js';
 import { logsOf, SPARE_AFTER_SECONDS_DEFAULT } from '../declarations/schema.js';
 import { probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { changeLegs } from './change-legs.js';
+import { changeLegs, type LegChange } from './change-legs.js';
 import { adjustLogs, changeLog } from './change-logs.js';
 
 /**
@@ -78,13 +78,12 @@ class Monitor {
       });
     const due = missingOf(log).find(({ staleSince }) => isOld(staleSince));
     if (declaration.labelled === true) {
-      const old = due?.identity;
-      for (const spare of spares) if (old == null || (await this.#replace(name, old, spare))) return;
+      if (due?.identity != null) await this.#replaceMissing(declaration, due.identity, log);
       return;
     }
     const isDue = due !== undefined;
     if (spares.length === 0 || (!isDue && this.#compared.has(name))) return;
-    await this.#takeSpare(declaration, isDue);
+    await this.#takeSpare(declaration, isDue, log);
     this.#compared.add(name);
   }
 
@@ -112,7 +111,7 @@ class Monitor {
   }
 
   /** Also completes a change of legs that a power cut has interrupted before it was declared. */
-  async #takeSpare(declaration: Declaration, isDue: boolean): Promise<void> {
+  async #takeSpare(declaration: Declaration, isDue: boolean, log: LogStatus): Promise<void> {
     const { name, legs, spares = [] } = declaration;
     const live = (await liveDeclaration(name, this.#environment)).legs;
     const found = await findDeclared(declaration, this.#environment);
@@ -120,16 +119,25 @@ class Monitor {
     for (const [i, old] of legs.entries()) {
       const number = found.legs[i]?.number ?? '';
       const taken = number === found.named[i]?.number ? undefined : spares[numbers.indexOf(number)];
-      if (taken !== undefined && live.includes(number)) return void (await this.#replace(name, old, taken));
+      if (taken !== undefined && live.includes(number))
+        return void (await this.#change(name, { old, new: taken }));
     }
     const old = legs.find((_, i) => !live.includes(found.legs[i]?.number ?? ''));
-    if (!isDue || old === undefined) return;
-    for (const spare of spares) if (await this.#replace(name, old, spare)) return;
+    if (isDue && old !== undefined) await this.#replaceMissing(declaration, old, log);
   }
 
-  #replace(name: string, old: string, spare: string): Promise<boolean> {
-    return this.#attempt(`${name} cannot take the spare ${spare}`, () =>
-      changeLegs(name, { old, new: spare }, { wait: false, timeout: 0 }, this.#connect, this.#environment),
+  /** A new leg makes a local mirror forget all its missing ones, so each of them gets a spare now. */
+  async #replaceMissing({ name, spares = [] }: Declaration, old: string, log: LogStatus): Promise<void> {
+    const wanted = log.cluster === undefined ? missingOf(log).length : 1;
+    let taken = 0;
+    for (const spare of spares)
+      if (taken < wanted && (await this.#change(name, taken === 0 ? { old, new: spare } : { new: spare })))
+        taken++;
+  }
+
+  #change(name: string, change: LegChange): Promise<boolean> {
+    return this.#attempt(`${name} cannot take the spare ${change.new}`, () =>
+      changeLegs(name, change, { wait: false, timeout: 0 }, this.#connect, this.#environment),
     );
   }
 
