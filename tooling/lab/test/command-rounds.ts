@@ -1,14 +1,16 @@
-/** Random commands of an operator, beside legs that die unnoticed and come back, under verified writes. */
+/** Random commands of an operator, beside legs that die unnoticed and come back, under verified writes. Some commands are killed, or lose their daemon. */
 
+import { sleep } from '@dmlog/base';
 import type { LegStatus } from '@dmlog/control';
 import { expect, onTestFailed } from 'vitest';
 import { disk } from '../src/index.js';
 import { interleaved, lostWrites, type Writer } from './block-writer.js';
+import { dmlogctlKilledAfter } from './direct-rig.js';
 import { DMLOGCTL, type Rig, SLOW } from './legs-rig.js';
 import { between, seededRandom } from './seeded.js';
 
-export const SEED = Number(process.env['DMLOG_COMMANDS_SEED'] ?? 1);
-export const ROUNDS = Number(process.env['DMLOG_COMMANDS'] ?? 3);
+const SEED = Number(process.env['DMLOG_COMMANDS_SEED'] ?? 1);
+const ROUNDS = Number(process.env['DMLOG_COMMANDS'] ?? 3);
 export const TIMEOUT_MS = ROUNDS * 600_000;
 const STEPS = 14;
 const BLOCKS = 1024;
@@ -27,7 +29,7 @@ export function newDisks(shared: boolean) {
   return { a: of('16M'), b: of('16M'), c: of('16M'), d: of('16M'), copy: of('4M'), log: of('1M') };
 }
 
-export type Kind = 'labelled' | 'disk' | 'core';
+type Kind = 'labelled' | 'disk' | 'core';
 
 export class CommandRounds {
   readonly #nodes: readonly [Rig, ...Rig[]];
@@ -47,10 +49,16 @@ export class CommandRounds {
     for (let round = 0; round < ROUNDS; round++) {
       for (let step = 0; step < STEPS; step++) await this.#step(this.#pick(this.#nodes));
       await this.#repair();
-      for (const node of this.#nodes) await node.ctl('down m');
-      for (const node of this.#nodes) await node.ctl('up m --wait 1');
-      for (const node of this.#nodes) expect(lostWrites(await node.readBack(), this.#writers)).toEqual([]);
+      await this.#restartMirror();
     }
+  }
+
+  async #restartMirror(): Promise<void> {
+    await this.#stopWrites();
+    this.#story.push('down and up');
+    for (const node of this.#nodes) await node.ctl('down m');
+    for (const node of this.#nodes) await node.ctl('up m --wait 1');
+    for (const node of this.#nodes) expect(lostWrites(await node.readBack(), this.#writers)).toEqual([]);
   }
 
   async #create(kind: Kind): Promise<void> {
@@ -133,8 +141,44 @@ export class CommandRounds {
     this.#running = [];
   }
 
+  /** Half of the commands have a first attempt, which ends early. */
+  #interrupt(node: Rig, command: string): Promise<void> | undefined {
+    return this.#pick([
+      () => undefined,
+      () => undefined,
+      () => this.#killCommand(node, command),
+      () => this.#killDaemon(node, command),
+    ])();
+  }
+
+  async #killCommand({ machine }: Rig, command: string): Promise<void> {
+    const count = between(this.#random, 1, 4);
+    const options = { check: false, timeoutMs: SLOW.timeout };
+    const { code } = await machine.run(`${dmlogctlKilledAfter(count)} ${command} || exit`, options);
+    this.#story.push(`${machine.name}: killed after ${count} changes: ${command}: ${code}`);
+    if (code !== 137 || this.#dead.size > 0 || this.#pick([true, false])) return;
+    if (this.#running.length === 0) await this.#startWrites();
+    await Promise.all(this.#running.map((writer) => writer.more(50)));
+    await this.#restartMirror();
+  }
+
+  async #killDaemon(node: Rig, command: string): Promise<void> {
+    const [victim, afterMs] = [this.#pick(this.#nodes), between(this.#random, 300, 2500)];
+    const losesState = this.#pick([true, false, false]);
+    const ended = node.machine.run(`${DMLOGCTL} ${command}`, { check: false, timeoutMs: SLOW.timeout });
+    await sleep(afterMs);
+    await victim.restartDaemon({ losesState });
+    const { code, stdout, stderr } = await ended;
+    const fault = `${victim.machine.name} loses its daemon${losesState ? ' and state' : ''} after ${afterMs} ms`;
+    this.#story.push(`${node.machine.name}: ${fault}: ${command}: ${code} ${stdout}${stderr}`.trim());
+    expect([...CODES, 69]).toContain(code);
+    await legsOf(victim);
+  }
+
   /** True: the command has succeeded. It must end, and not for lack of time. */
-  async #run({ machine }: Rig, command: string): Promise<boolean> {
+  async #run(node: Rig, command: string): Promise<boolean> {
+    await this.#interrupt(node, command);
+    const { machine } = node;
     const options = { check: false, timeoutMs: SLOW.timeout };
     const { code, stdout, stderr } = await machine.run(`${DMLOGCTL} ${command}`, options);
     this.#story.push(`${machine.name}: ${command}: ${code} ${stdout}${stderr}`.trim());

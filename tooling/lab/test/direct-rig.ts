@@ -47,20 +47,20 @@ export const put = (block: number, text: string): string =>
 export const get = (block: number, device = 'm'): string =>
   `dd if=/dev/mapper/${device} bs=4k skip=${block} count=1 iflag=direct status=none >/run/block; head -n 1 /run/block`;
 
-/** Runs dmlogctl, and kills it after its `count`th call of dmsetup that changes anything. True if it got so far. */
-export async function breakOff(rig: Rig, command: string, count: number): Promise<boolean> {
-  const said = await output(
-    rig,
-    `mkdir -p /run/killer; : >/run/killer/calls
+/** A script that ends with dmlogctl, and kills it after its `count`th call of dmsetup that changes anything. */
+export const dmlogctlKilledAfter = (count: number): string => `mkdir -p /run/killer; : >/run/killer/calls
 cat >/run/killer/dmsetup <<END
 #!/bin/sh
 $(command -v dmsetup) "\\$@" || exit
 case \\$1 in create | load | suspend | resume | remove) echo >>/run/killer/calls ;; esac
 [ \\$(wc -l </run/killer/calls) -lt ${count} ] || kill -KILL \\$(cut -d' ' -f4 /proc/\\$PPID/stat)
 END
-    chmod +x /run/killer/dmsetup
-    PATH=/run/killer:$PATH ${DMLOGCTL} ${command} >/dev/null && echo 0 || echo $?`,
-  );
+chmod +x /run/killer/dmsetup
+PATH=/run/killer:$PATH ${DMLOGCTL}`;
+
+/** Runs such a command. True if it got far enough to be killed. */
+export async function breakOff(rig: Rig, command: string, count: number): Promise<boolean> {
+  const said = await output(rig, `${dmlogctlKilledAfter(count)} ${command} >/dev/null && echo 0 || echo $?`);
   expect(said).toMatch(/^(0|137)$/);
   return said === '137';
 }

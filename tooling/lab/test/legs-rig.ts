@@ -45,8 +45,10 @@ export class Rig {
   singled: Daemon;
   readonly sectors: number;
   readonly #disks: Disks;
+  readonly #startDaemon: () => Promise<Daemon>;
 
-  private constructor(machine: Machine, singled: Daemon, disks: Disks) {
+  private constructor(machine: Machine, singled: Daemon, disks: Disks, startDaemon: () => Promise<Daemon>) {
+    this.#startDaemon = startDaemon;
     this.machine = machine;
     this.singled = singled;
     this.sectors = disks.a.sectors;
@@ -62,11 +64,8 @@ export class Rig {
   ): Promise<Rig> {
     const machine = await lab.boot({ ...needs, disks });
     if (disks.system !== undefined) await machine.run(mountSystem(machine.device('system')));
-    const rig = new Rig(
-      machine,
-      await startSingled(machine, { args: ['--log-level', 'info', ...args] }),
-      disks,
-    );
+    const start = () => startSingled(machine, { args: ['--log-level', 'info', ...args] });
+    const rig = new Rig(machine, await start(), disks, start);
     await rig.plug(...plugged);
     return rig;
   }
@@ -79,9 +78,17 @@ export class Rig {
     config: string,
   ): Promise<Rig> {
     await machine.run('mkdir -p /etc/dmlog/mirrors.d && cat >/etc/dmlog/clusterd.toml', { input: config });
-    const rig = new Rig(machine, await startClusterd(machine, { args: ['--log-level', 'info'] }), disks);
+    const start = () => startClusterd(machine, { args: ['--log-level', 'info'] });
+    const rig = new Rig(machine, await start(), disks, start);
     await rig.plug(...plugged);
     return rig;
+  }
+
+  /** Kills the daemon, and starts the next one. */
+  async restartDaemon({ losesState }: { readonly losesState: boolean }): Promise<void> {
+    await this.singled.stop('SIGKILL');
+    if (losesState) await this.machine.run('rm -r /run/dmlog/state');
+    this.singled = await this.#startDaemon();
   }
 
   /** Makes /dev/mapper/<name> of each disk. */

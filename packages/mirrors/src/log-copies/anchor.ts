@@ -55,9 +55,12 @@ export async function makeLogAnchor(
 export const anchorLine = (name: string, { id, devices }: Anchored): string =>
   `printf '%s\\n' ${logAnchorLines(devices).map(shellQuote).join(' ')} | ${commandLine(createCommand(name, id))}`;
 
+export const hasUnusedLogAnchor = (name: string, environment: MirrorEnvironment): boolean =>
+  anchorOf(name, environment)?.isHeld === false;
+
 /** Removes an anchor that no table names any more: it would keep its devices from any other use. */
 export async function dropLogAnchor(name: string, environment: MirrorEnvironment): Promise<void> {
-  if (anchorOf(name, environment)?.isHeld !== false) return;
+  if (!hasUnusedLogAnchor(name, environment)) return;
   await environment.dmsetup(['remove', '--retry', logAnchorName(name)]).catch((error: unknown) => {
     if (!isDeviceAbsent(error)) throw error;
   });

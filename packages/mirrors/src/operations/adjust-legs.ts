@@ -57,6 +57,11 @@ interface Adjusted {
   readonly abandoned: readonly string[];
 }
 
+interface LegCommand extends NamedLegs {
+  /** Runs under the table lock, just before a table with a core log is loaded. See {@link Adjusted.abandoned}. */
+  readonly beforeCoreReload: (abandoned: readonly string[]) => Promise<void>;
+}
+
 const UNCHANGED: Adjusted = { changes: [], abandoned: [] };
 
 /** Reloads a live mirror with the declared legs and length. */
@@ -65,7 +70,7 @@ export function adjustLive(
   flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
   connect: () => Connection,
   environment: MirrorEnvironment,
-  command: NamedLegs | null = null,
+  command: LegCommand | null = null,
 ): Promise<Adjusted> {
   const attempt = () => adjustOnce(declaration, flags, connect, environment, command);
   return retryOn(isTransient, attempt, REPLAN_MS_MAX, { signal: environment.signal });
@@ -76,7 +81,7 @@ async function adjustOnce(
   flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
   connect: () => Connection,
   environment: MirrorEnvironment,
-  command: NamedLegs | null,
+  command: LegCommand | null,
 ): Promise<Adjusted> {
   const { name } = declaration;
   const device = await readMirror(name, environment);
@@ -162,6 +167,7 @@ async function adjustOnce(
   }
   const forgetting: ChangeLines = async () => {
     const lines = await next();
+    if (logDeviceOf(mirror.log) === null) await command?.beforeCoreReload(abandoned);
     for (const { identity } of needsNewLog ? [] : plan.forgotten)
       await connect().request('forgetLeg', { log: mirror.log.uuid, leg: identity });
     return lines;

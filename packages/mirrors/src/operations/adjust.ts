@@ -2,7 +2,7 @@ import type { Connection } from '@dmlog/control';
 import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import { hasDirectReads, standInPath } from '@dmlog/device-mapper/internal';
 import { readDeclaration } from '../declarations/files.js';
-import type { Declaration } from '../declarations/schema.js';
+import { type Declaration, logsOf } from '../declarations/schema.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { requireDirectReadsPossible, switchDirectReads } from '../tables/direct-reads.js';
@@ -16,6 +16,7 @@ import { adjustLive } from './adjust-legs.js';
 import { deviceBusy } from './attach.js';
 import { bringUp } from './bring-up.js';
 import { adjustLogs } from './change-logs.js';
+import { clearInterruptedChange } from './interrupted-change.js';
 import { adjustNeedsLog } from './needs-log.js';
 import { adjustLog } from './replace-log.js';
 import { type DeclaredFlags, eachDeclared } from './up.js';
@@ -33,6 +34,8 @@ export function adjust(
     await requireNotLvm(name, 'adjust', environment);
     const isBare = declaration.labelled !== true;
     if (isBare) requireBare(name, 'its declaration lacks labelled = true', environment);
+    if (isBare && flags.dryRun !== true)
+      await clearInterruptedChange(name, [...declaration.legs, ...logsOf(declaration)], environment);
     const changes = [
       ...(isBare ? await adjustLog(declaration, flags, environment) : []),
       ...(await adjustLogs(declaration, flags, connect, environment)),

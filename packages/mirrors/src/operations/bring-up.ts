@@ -6,10 +6,11 @@ import { withStartLock } from '../environment/start-lock.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { finishSwitch, innerDirectories } from '../tables/direct-reads.js';
 import { removeEmptyDevice } from '../tables/labelled-tables.js';
-import { isUp } from '../tables/live-table.js';
+import { liveLinesOf } from '../tables/live-table.js';
 import type { DryRun } from './create.js';
 import { startBare } from './start-bare.js';
 import { type StartFlags, startLabelled } from './start-labelled.js';
+import { finishSwitchOver } from './switch-over.js';
 
 interface BringUpFlags extends StartFlags {
   /** Leave a mirror with `atBoot = false` down. It may be in use on another node. */
@@ -26,7 +27,9 @@ export function bringUp(
   const { name } = declaration;
   const work = async (): Promise<boolean> => {
     await finishInterrupted(declaration, flags, connect, environment);
-    if (await isUp(name, environment)) return true;
+    const lines = await liveLinesOf(name, environment);
+    if (lines !== null && flags.dryRun !== true) await finishSwitchOver(name, lines, environment);
+    if (lines !== null) return true;
     if (flags.needsAtBoot === true && declaration.atBoot === false)
       environment.out(`${name} stays down: it has atBoot = false\n`);
     else

@@ -21,6 +21,7 @@ import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { updateUdevRules } from '../udev/hide.js';
 import { adjustLive } from './adjust-legs.js';
 import type { DryRun } from './create.js';
+import { clearInterruptedChange } from './interrupted-change.js';
 import { changeLabelledLegs } from './labelled-legs.js';
 import { changeSharedLegs } from './shared-legs.js';
 import { waitInSync } from './wait.js';
@@ -71,9 +72,12 @@ export async function changeLegs(
   const log = line?.log;
   const uuid = log?.uuid ?? name;
   const isShared = log !== undefined && isClustered(log);
+  const reorder = async (legs: readonly string[]): Promise<void> => {
+    if (isDeclared) await redeclare(directory, name, { legs });
+  };
   const legs = isShared
     ? await changeSharedLegs(before, uuid, { ...change, ...flags }, connection, environment)
-    : await changeLocalLegs(before, change, flags, connection, environment);
+    : await changeLocalLegs(before, change, { ...flags, reorder }, connection, environment);
   if (flags.dryRun === true) return ExitCode.OK;
   if (isDeclared) await redeclare(directory, name, { legs }, change.new);
   await updateUdevRules(environment);
@@ -85,14 +89,21 @@ export async function changeLegs(
   return waitInSync(connection(), [uuid], { ...flags, added: await numberOrNull(change.new) }, environment);
 }
 
+interface LocalFlags extends LegFlags {
+  /** Declares the present legs in another order. */
+  readonly reorder: (legs: readonly string[]) => Promise<void>;
+}
+
 /** For a mirror of this machine alone. Returns the legs to declare. */
 async function changeLocalLegs(
   before: Declaration,
   change: LegChange,
-  flags: LegFlags,
+  flags: LocalFlags,
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
+  if (change.new !== undefined && flags.dryRun !== true)
+    await clearInterruptedChange(before.name, [change.new], environment);
   const legs = await legsAfter(before, change, environment);
   const typed = legs.filter((leg) => !before.legs.includes(leg));
   const [added = null, removed = null] = await Promise.all(
@@ -100,11 +111,14 @@ async function changeLocalLegs(
       path === undefined ? null : probeLeg(path, environment).catch(() => null),
     ),
   );
-  const { changes, abandoned } = await adjustLive({ ...before, legs }, flags, connect, environment, {
-    typed,
-    added,
-    removed,
-  });
+  // This command may end between the reload and the new declaration. Nothing then records that a leg has left, and a
+  // start copies from the first declared one.
+  const beforeCoreReload = (abandoned: readonly string[]): Promise<void> => {
+    const staying = legs.filter((leg) => !typed.includes(leg) && !abandoned.includes(leg));
+    return flags.reorder([...staying, ...before.legs.filter((leg) => !staying.includes(leg))]);
+  };
+  const command = { typed, added, removed, beforeCoreReload };
+  const { changes, abandoned } = await adjustLive({ ...before, legs }, flags, connect, environment, command);
   environment.out(changes.map((text) => `${before.name}: ${text}\n`).join(''));
   // Without a log device, the next start would take such a leg for complete.
   return legs.filter((leg) => !abandoned.includes(leg));

@@ -20,6 +20,7 @@ import { requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { updateUdevRules } from '../udev/hide.js';
+import { clearInterruptedChange } from './interrupted-change.js';
 import { idIn, type LiveLog, liveCopies, planAdd, removeCopy, requireOtherCopy } from './log-devices.js';
 import { type LogFlags, replaceLog } from './replace-log.js';
 
@@ -42,6 +43,7 @@ export async function changeLog(
   await mirrorLinesOf(name, environment);
   await requireNotLvm(name, 'log', environment);
   requireBare(name, 'its log is on its legs, and needs no device', environment);
+  if (flags.dryRun !== true) await clearInterruptedChange(name, [path], environment);
   const log = { name, connect, environment };
   const copies = await liveCopies(log);
   if (copies === null && flags.add !== true && flags.remove !== true)

@@ -1,5 +1,4 @@
 import { errorText, removeFile } from '@dmlog/base';
-import { flushDevices } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import {
   formatMirrorLine,
@@ -7,13 +6,13 @@ import {
   legsIn,
   type MirrorLine,
   parseMirrorLine,
-  parseMirrorStatus,
   reloadDevice,
   withLegs,
 } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
   isClustered,
+  isLabelled,
   loadTable,
   resumeCommand,
   suspendCommand,
@@ -23,15 +22,24 @@ import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
-import { declaredNames, fileOf, MIRRORS_DIRECTORY, textOf, writeDeclaration } from '../declarations/files.js';
+import {
+  declaredNames,
+  fileOf,
+  MIRRORS_DIRECTORY,
+  readDeclaration,
+  textOf,
+  writeDeclaration,
+} from '../declarations/files.js';
 import { formatDeclaration, parseDeclaration } from '../declarations/schema.js';
-import { numberOf } from '../devices/block-device.js';
+import { numberOf, numberOrNull } from '../devices/block-device.js';
 import { withHeldDisks } from '../devices/held-disks.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { copiesAccess, thisOwner } from '../labels/disks.js';
 import { unlabelDisk } from '../labels/format.js';
-import { labelledLine, makeAnchor, removeAnchor, requireBare } from '../tables/labelled-tables.js';
+import { finishSwitch } from '../tables/direct-reads.js';
+import { areWritesSwitched } from '../tables/direct-writes.js';
+import { anchoredAs, removeAnchor, requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { updateUdevRules } from '../udev/hide.js';
@@ -47,6 +55,8 @@ import {
   type WipedDisks,
   wipeNewDisks,
 } from './create-labelled.js';
+import { clearInterruptedChange } from './interrupted-change.js';
+import { finishSwitchOver, firstLabelledLine, requireAllInSync, requireCopied } from './switch-over.js';
 import { waitInSync } from './wait.js';
 
 export interface ConvertFlags extends Pick<LabelledFlags, 'witness' | 'force'> {
@@ -65,6 +75,9 @@ export async function convertMirror(
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<number> {
+  await finishSwitchOver(name, await mirrorLinesOf(name, environment), environment);
+  if (await lacksDirectPaths(name, paths, environment)) return finishConversion(name, environment);
+  await clearInterruptedChange(name, paths, environment);
   const line = await convertible(name, paths, environment);
   await requireDaemon(connect(), false);
   const disks = await probeNewDisks(name, paths, flags, environment);
@@ -94,6 +107,29 @@ export async function convertMirror(
       throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
     }
   });
+  return finishConversion(name, environment);
+}
+
+/** An earlier run has given the mirror these labelled disks, and ended before its last step. */
+async function lacksDirectPaths(
+  name: string,
+  paths: readonly string[],
+  environment: MirrorEnvironment,
+): Promise<boolean> {
+  const { mirrorsDirectory: directory = MIRRORS_DIRECTORY } = environment;
+  if (anchoredAs(name, environment) === null || !(await declaredNames(directory)).includes(name))
+    return false;
+  await withLockedTables(environment, () => finishSwitch(name, environment));
+  const [text = ''] = await mirrorLinesOf(name, environment);
+  const line = parseMirrorLine(text);
+  const numbers = await Promise.all(paths.map(numberOrNull));
+  if (line === null || !isLabelled(line.log) || !legsIn(text).every(({ device }) => numbers.includes(device)))
+    return false;
+  const { directWrites } = await readDeclaration(directory, name);
+  return directWrites === true && !areWritesSwitched(name, line, true, environment);
+}
+
+async function finishConversion(name: string, environment: MirrorEnvironment): Promise<number> {
   await switchDirectPaths(name, true, environment);
   await updateUdevRules(environment);
   environment.out(
@@ -143,19 +179,6 @@ async function addLegs(
   if (!(await reloadDevice(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
 }
 
-/** @throws CommandFailure unless all legs, and these among them, are alive and have all data. */
-async function requireAllInSync(
-  { name }: LiveDevice,
-  { dmsetup }: MirrorEnvironment,
-  numbers: readonly string[] = [],
-): Promise<void> {
-  const status = parseMirrorStatus(await dmsetup(['status', '--noflush', name]));
-  const isAlive = status?.legs.every(({ health }) => health === 'A') === true;
-  const hasAll = numbers.every((number) => status?.legs.some(({ device }) => device === number));
-  if (isAlive && hasAll && status.inSync === status.regions) return;
-  throw new CommandFailure(ExitCode.NOT_DONE, 'a leg has failed in the meantime: see dmlogctl status');
-}
-
 /** The declaration decides which disks a boot takes. So no write may come between it and the new table. */
 async function switchOver(
   device: LiveDevice,
@@ -170,17 +193,10 @@ async function switchOver(
   const { atBoot, waitSeconds, spares, spareAfterSeconds } =
     before === null ? declarationOf(name, wiped.label) : parseDeclaration(before, fileOf(directory, name));
   const declaration = { ...declarationOf(name, wiped.label), atBoot, waitSeconds, spares, spareAfterSeconds };
-  const anchor = await makeAnchor(name, wiped.label.mirror, environment);
-  const table = labelledLine(
-    { ...declaration, directReads: false, directWrites: false },
-    wiped.label,
-    { numbers, copiesAll: false },
-    { anchor },
-  );
+  const table = await firstLabelledLine(declaration, wiped.label, numbers, environment);
   try {
     await dmsetup(suspendCommand(name));
-    await requireAllInSync(device, environment, numbers);
-    await flushDevices(numbers.map((deviceNumber) => ({ deviceNumber })));
+    await requireCopied(device, numbers, environment);
     await labelNewDisks(wiped, 'full');
     await beginFirstEpoch(wiped.label, numbers, wiped.witness?.device.number ?? null);
     await writeDeclaration(directory, name, formatDeclaration(declaration));

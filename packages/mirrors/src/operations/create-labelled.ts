@@ -47,7 +47,9 @@ export async function createLabelled(
 ): Promise<number> {
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
   if ((await declaredNames(directory)).includes(name))
-    throw creationRefusal(`${name} is declared already, in ${fileOf(directory, name)}: choose another name`);
+    throw creationRefusal(
+      `${name} is declared already, in ${fileOf(directory, name)}: start it with dmlogctl up ${name}, or choose another name`,
+    );
   if ((await linesOf(name, environment)) !== null)
     throw creationRefusal(`there is a device ${name} already (dmsetup ls)`);
   const disks = await probeNewDisks(name, paths, flags, environment);

@@ -11,7 +11,7 @@ import { thisOwner } from '../labels/disks.js';
 import { MirrorDisks, scanDisks } from '../labels/found-disks.js';
 import { dropLogAnchor } from '../log-copies/anchor.js';
 import { innerDirectories, removeInner } from '../tables/direct-reads.js';
-import { anchoredAs, removeAnchor } from '../tables/labelled-tables.js';
+import { anchoredAs, logHoldersOf, removeAnchor, removeTableless } from '../tables/labelled-tables.js';
 import { deviceLinesOf, isUp, mapperDirectoryOf, mirrorLinesOf } from '../tables/live-table.js';
 import type { DryRun } from './create.js';
 import { change } from './explain-failure.js';
@@ -54,6 +54,12 @@ export async function takeDown(
   flags: DryRun,
   environment: MirrorEnvironment,
 ): Promise<boolean> {
+  if (
+    flags.dryRun !== true &&
+    anchoredAs(name, environment) !== null &&
+    logHoldersOf(name, environment).length === 0
+  )
+    await unlessStarting(name, environment, () => removeTableless(name, environment));
   const isThere = innerDirectories(name, environment).length > 0 || (await isUp(name, environment));
   if (isThere) await removeMirror(name, flags, environment);
   else if (flags.dryRun !== true) await releaseDisks(name, environment);

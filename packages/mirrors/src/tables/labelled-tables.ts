@@ -71,9 +71,17 @@ export function logHoldersOf(name: string, environment: MirrorEnvironment): stri
 /** Removes the device of a start that ended before its table was live. Call it under the lock of starts. */
 export async function removeEmptyDevice(name: string, environment: MirrorEnvironment): Promise<void> {
   const [device, ...others] = logHoldersOf(name, environment);
-  if (device === undefined || others.length > 0) return;
+  if (device === undefined) return removeTableless(name, environment);
+  if (others.length > 0) return;
   const isEmpty = (await deviceLinesOf(device, environment))?.length === 0;
   if (isEmpty && !(await comesUp(name, environment))) await removeIfPresent(device, environment);
+}
+
+/** sysfs lacks a device that has never had a table. Call it under the lock of starts. */
+export async function removeTableless(name: string, environment: MirrorEnvironment): Promise<void> {
+  if (anchoredAs(name, environment) === null) return;
+  for (const device of [innerName(name, 'writes'), name])
+    if ((await deviceLinesOf(device, environment))?.length === 0) await removeIfPresent(device, environment);
 }
 
 export interface LabelledLegs {

@@ -99,10 +99,13 @@ export async function comesUp(
 }
 
 /** Whether there is a mirror of this name. @throws CommandFailure if another device has the name. */
-export async function isUp(name: string, mapper: Mapper): Promise<boolean> {
+export const isUp = async (name: string, mapper: Mapper): Promise<boolean> =>
+  (await liveLinesOf(name, mapper)) !== null;
+
+/** Null: the mirror is down. @throws CommandFailure if another device has the name. */
+export async function liveLinesOf(name: string, mapper: Mapper): Promise<string[] | null> {
   const lines = await linesOf(name, mapper);
-  if (lines === null) return false;
-  if (hasMirror(lines)) return true;
+  if (lines === null || hasMirror(lines)) return lines;
   throw new CommandFailure(
     ExitCode.SYSTEM,
     `there is a device ${name} that is not a mirror (dmsetup table ${name}): remove or rename it, or the declaration`,
