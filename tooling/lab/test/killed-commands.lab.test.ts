@@ -69,6 +69,15 @@ it('a change of legs goes on after its table was loaded', async () => {
   await isSound(rig);
 });
 
+it('a replacement goes on after the table without the old leg was loaded', async () => {
+  const rig = await startBare('ab');
+  const replace = `leg replace m ${path('a')} ${path('c')} --timeout 60`;
+  await kill(rig, replace, 3);
+  for (const command of ['wait m --timeout 5', 'recover m --timeout 5', replace]) await rig.ctl(command);
+  await rig.becomes('c b in sync');
+  await isSound(rig);
+});
+
 it("an operator's inactive table stays", async () => {
   const rig = await startBare('ab');
   await rig.machine.run(

@@ -18,7 +18,7 @@ import {
   type MirrorView,
   readMirrorViews,
 } from '../tables/live-mirrors.js';
-import { namedLogs, nameOf, requireQuorum, requireResyncs } from '../tables/named-logs.js';
+import { namedLogs, nameOf, requireQuorum, requireResyncs, withoutInactive } from '../tables/named-logs.js';
 import type { DryRun } from './create.js';
 import { refresh } from './refresh.js';
 
@@ -63,7 +63,7 @@ export async function recover(
   for (let poll = 0; ; poll++) {
     if (signal.aborted)
       throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the resync of reloaded mirrors continues');
-    const unfinished = (await connection.status()).status.logs.filter(
+    const unfinished = withoutInactive((await connection.status()).status.logs).filter(
       (log) => uuids.has(log.uuid) && (!knowsRegions(log) || isResyncing(log) || inDoubt(log) > 0),
     );
     const isLate = performance.now() > until;

@@ -17,7 +17,7 @@ import {
   type MirrorView,
   readMirrorViews,
 } from '../tables/live-mirrors.js';
-import { namedLogs, requireResyncs } from '../tables/named-logs.js';
+import { namedLogs, requireResyncs, withoutInactive } from '../tables/named-logs.js';
 
 /** Reading the legs' health from the kernel starts processes, and a copy may take hours. */
 const POLLS_PER_LEG_CHECK = 10;
@@ -55,7 +55,7 @@ export async function waitInSync(
       const all = (await connection.status()).status.logs;
       const logs = all.filter(({ uuid }) => uuids.has(uuid));
       requireAll(uuids, logs);
-      const waiting = logs.filter((log) => !isInSync(log, goal));
+      const waiting = withoutInactive(logs).filter((log) => !isInSync(log, goal));
       if (poll % POLLS_PER_LEG_CHECK === 0 || waiting.length === 0) {
         const mirrors = await mirrorsOf(environment, all, uuids, waiting.length === 0);
         failedPolls = mirrors.some((mirror) => legTrouble(mirror) != null)

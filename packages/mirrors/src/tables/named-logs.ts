@@ -39,6 +39,13 @@ export async function namedLogs(
   return [...found];
 }
 
+/** The logs to wait for. An inactive table beside a live one may never be resumed. */
+export const withoutInactive = (logs: readonly LogStatus[]): LogStatus[] =>
+  logs.filter(
+    ({ state, uuid }) =>
+      state !== 'constructed' || !logs.some((log) => log.uuid === uuid && log.state === 'live'),
+  );
+
 export const nameOf = ({ dmName, uuid }: LogStatus): string => `${dmName ?? '?'} (${uuid})`;
 
 /** The new table's RESUME would wait for a quorum, and meanwhile the mirror would not even be read. */
