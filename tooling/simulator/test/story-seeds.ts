@@ -793,4 +793,6 @@ export const STORY_SEEDS = [
   11_701_001_030,
   // A daemon dies between the load and the resume of its reload.
   19_100_332_271,
+  // A start finds only the anchor of an earlier one.
+  19_208_337_045,
 ];

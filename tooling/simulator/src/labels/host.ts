@@ -1,4 +1,5 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
+import { innerName } from '@dmlog/device-mapper/internal';
 import { DaemonProcess } from '../daemon-process.js';
 import { DmsetupError, MIRROR_NAME } from '../dead-legs/dmsetup.js';
 import { Host } from '../dead-legs/host.js';
@@ -139,7 +140,7 @@ export class LabelHost extends Host {
     const { mapper } = this;
     const [verb, name = ''] = [args[0], args.at(-1)];
     const inner = { [mapper.name]: MIRROR_NUMBER, [READS_NAME]: READS_NUMBER, [ROUTES_NAME]: ROUTES_NUMBER };
-    const isOwn = name in inner || name === MIRROR_NAME;
+    const isOwn = name in inner || [MIRROR_NAME, innerName(MIRROR_NAME, 'writes')].includes(name);
     if (isOwn && verb !== 'create' && !this.mapperUuids.has(name))
       throw new DmsetupError('Device does not exist');
     if (isOwn && args.includes('major,minor')) return inner[name] as string;
