@@ -34,8 +34,12 @@ export interface LoneDaemonOptions {
   readonly before?: LoneDaemon;
   /** The nodes of its cluster; on the others no daemon runs. Default: 1. */
   readonly nodes?: readonly number[];
-  /** The daemon of node 1, where this one is node 2's. */
+  /** The daemon of node 1, where this one is another node's. */
   readonly beside?: LoneDaemon;
+  /** Default: 2 beside another daemon, else 1. */
+  readonly nodeId?: number;
+  /** It has the log device of the daemon beside it. */
+  readonly sharesImage?: boolean;
   /** Length of its mirror. Default: {@link REGIONS}. */
   readonly regions?: number;
   /** Its disk log is on the legs. */
@@ -65,6 +69,8 @@ export class LoneDaemon {
   subject: ImageSubject | null = null;
   /** The group lets nobody in; {@link join} does. */
   holdsJoins = false;
+  /** It gets no further message of this ring. */
+  isDeaf = false;
   /** Writes to the image fail. */
   failsWrites = false;
   /** The image cannot be read. */
@@ -91,7 +97,7 @@ export class LoneDaemon {
   constructor(kind: 'core' | 'disk' = 'core', options: LoneDaemonOptions = {}) {
     const { kept, before, beside, nodes = [1], regions = REGIONS } = options;
     const device = kind === 'disk' ? ' 7:0' : '';
-    this.#nodeId = beside === undefined ? 1 : 2;
+    this.#nodeId = options.nodeId ?? (beside === undefined ? 1 : 2);
     const known = before ?? beside;
     this.#network =
       known === undefined
@@ -99,7 +105,7 @@ export class LoneDaemon {
         : known.#network;
     this.#nonce = before === undefined ? 1 : before.#nonce + 1;
     if (before !== undefined) void before.#group?.close();
-    this.image = before === undefined ? newImage(kind) : before.image;
+    this.image = (options.sharesImage === true ? known : before)?.image ?? newImage(kind);
     this.replica = new Replica({
       parameters: parseConstructor(
         `${regions * REGION_SECTORS} clustered-${kind}${device} ${REGION_SECTORS}${options.labelled ? ' labelled' : ''}`,
@@ -161,6 +167,22 @@ export class LoneDaemon {
     this.holdsWrites = false;
     this.holdsFlushes = false;
     for (const end of this.#held.splice(0)) end();
+  }
+
+  /** Its process ends. */
+  kill(): void {
+    this.dead = true;
+    if (this.#group !== null) this.#network.killMember(this.#group);
+    this.#network.run(10_000);
+  }
+
+  /** Its machine dies, and so do those of the `others`. */
+  crash(...others: readonly LoneDaemon[]): void {
+    for (const daemon of [this, ...others]) {
+      daemon.dead = true;
+      this.#network.crashNode(daemon.#nodeId);
+    }
+    this.#network.run(10_000);
   }
 
   /** Its node hears these only. */
@@ -248,12 +270,15 @@ export class LoneDaemon {
     this.#group = this.#network.join(this.#nodeId, 'log', {
       confchg: (members, left, joined) => this.#step((e) => replica.confchg(members, left, joined, e)),
       ring: (ring, nodes, quorate) => {
+        this.isDeaf = false;
         this.#step((e) => replica.ringChanged(ring, nodes, quorate, e));
         const { onRing } = this;
         this.onRing = null;
         onRing?.();
       },
-      deliver: (sender, bytes) => this.#step((e) => replica.deliver(sender, bytes, e)),
+      deliver: (sender, bytes) => {
+        if (!this.isDeaf) this.#step((e) => replica.deliver(sender, bytes, e));
+      },
       drain: () => {},
       died: () => {},
     });

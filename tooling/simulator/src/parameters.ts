@@ -1,6 +1,6 @@
 import { type SimulationChances, TAME_NETWORK, WILD_NETWORK } from '@dmlog/cluster';
 import { type DiskFaultParameters, drawDiskFaults } from './disk-parameters.js';
-import { familyOf } from './families.js';
+import { familyOf, SERIES } from './families.js';
 import { drawFencing, type FenceParameters } from './fence-parameters.js';
 import { PLOTS, type PlotName } from './plot-names.js';
 import { Random } from './random.js';
@@ -171,12 +171,16 @@ function drawMarkAhead(seed: number): number {
   return seed % 6 === 4 ? new Random(seed, AHEAD_STREAM).pick([4, 16, 512]) * REGION_SECTORS * 512 : 0;
 }
 
+/** Only such a cluster keeps its quorum when two nodes go at once. Earlier series keep their course. */
+const hasFiveNodes = (seed: number): boolean => seed > 195 * SERIES && seed % 5 === 0;
+
 function drawParameters(seed: number, steps: number | null): Parameters {
   const random = new Random(seed, STREAM);
   const kind = random.chance(0.6) ? 'disk' : 'core';
   const isFenced = familyOf(seed) === 'fencing';
   const clustered = random.chance(0.7) || isFenced;
-  const nodeCount = clustered ? random.pick(isFenced ? [3, 3, 4] : [1, 2, 2, 3, 3, 3, 4]) : 1;
+  const drawnNodes = clustered ? random.pick(isFenced ? [3, 3, 4] : [1, 2, 2, 3, 3, 3, 4]) : 1;
+  const nodeCount = drawnNodes > 2 && hasFiveNodes(seed) ? 5 : drawnNodes;
   const nodeIds = Array.from({ length: nodeCount }, (_, i) => i + 1);
   const isLarge = kind === 'disk' && random.chance(0.1);
   const regionCount = isLarge ? REGIONS_PER_BLOCK + 1 + random.below(64) : random.pick([1, 3, 8, 24, 24, 64]);

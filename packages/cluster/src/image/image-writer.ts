@@ -1,4 +1,4 @@
-import { cloneBitmap, RegionBitmap } from '@dmlog/bitmap';
+import { RegionBitmap } from '@dmlog/bitmap';
 import { imageBytes, type LogParameters, type SyncMode } from '@dmlog/log';
 import {
   adoptBits,
@@ -8,11 +8,12 @@ import {
   REGION_SIZE_SECTORS_MIN,
   withoutNosync,
 } from '@dmlog/log/internal';
-import { type Entry, EntryType, runEntries } from '../agreed/entries.js';
+import type { Entry } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
 import type { ImageBuffer } from './image-buffer.js';
 import { ImageOutage, MirrorRecord } from './mirror-record.js';
+import { UnknownMarks } from './unknown-marks.js';
 import { type KeptClears, UnwrittenClears } from './unwritten-clears.js';
 import { UpNodes } from './up-nodes.js';
 import { WrittenRegions } from './written-regions.js';
@@ -96,6 +97,7 @@ export class ImageWriter {
   #reading: Reading = 'no';
   readonly record: MirrorRecord;
   readonly #clears: UnwrittenClears;
+  readonly unknownMarks: UnknownMarks;
   /** The image may have been written by another node since this read began: it is read again. */
   #readIsVoid = false;
   /** The member waits for this read, which begins as soon as it can. */
@@ -130,6 +132,7 @@ export class ImageWriter {
     this.#init = init;
     this.record = new MirrorRecord(init.parameters, this.outage);
     this.#clears = new UnwrittenClears(init.parameters.regionCount, init.kept);
+    this.unknownMarks = new UnknownMarks(this.#clears);
   }
 
   get imageBytes(): number {
@@ -215,7 +218,12 @@ export class ImageWriter {
 
   /** Regions that are clean by now, and that the image may call dirty. Null: none. */
   pendingClears(): RegionBitmap | null {
-    return this.buffer?.idle === true ? null : this.#clears.all();
+    return this.#storesClears && this.buffer?.idle === true ? null : this.#clears.all();
+  }
+
+  /** While a leg is missing no clear is stored, so the next writer has to know all of them. */
+  get #storesClears(): boolean {
+    return this.record.untouched === null;
   }
 
   /**
@@ -298,6 +306,7 @@ export class ImageWriter {
       return this.#read(this.#dueRead, effects);
     if (state === null || member.phase !== 'active') return;
     this.#clears.advance(state.position, member.disk.clears);
+    this.unknownMarks.settle(member.disk.marks);
     if (member.writer !== member.self.nodeId) {
       this.buffer = null;
       this.#image = null;
@@ -345,9 +354,9 @@ export class ImageWriter {
     const knowsAll = member.state.wasWriterTransferred || this.#knowsAll;
     const { isOutdated } = this.outage;
     const knowsMarks = knowsAll && (isOutdated || !this.#wasHeld);
-    const found =
-      knowsMarks || (errno !== 0 && !isOutdated) ? null : this.#unknownDirty(image, member.state.clean);
-    const result = found === null ? {} : { entries: runEntries(EntryType.FOUND_DIRTY, found) };
+    const isNeedless = knowsMarks || (errno !== 0 && !isOutdated);
+    const entries = isNeedless ? [] : this.unknownMarks.entries(isOutdated ? null : image, member.state);
+    const result = entries.length === 0 ? {} : { entries };
     if (errno !== 0) {
       this.deviceStatus = 'D';
       this.#retryAtMs = this.#nowMs + RETRY_MS;
@@ -507,25 +516,10 @@ export class ImageWriter {
     const marks = waives ? this.#waived : (this.buffer?.marks ?? member.disk.marks);
     const unwritable = this.outage.policy === 'fail' ? this.#failed : 0;
     const failed = this.isAheadOfLeg ? (member.state?.position ?? 0) : unwritable;
-    const clears = this.buffer?.clears ?? member.disk.clears;
+    const clears = this.#storesClears && this.buffer !== null ? this.buffer.clears : member.disk.clears;
     const known = member.disk;
     if (marks === known.marks && clears === known.clears && failed === known.failed) return;
     member.wroteDisk({ marks, clears, failed });
-  }
-
-  /**
-   * Regions that are dirty on the image and clean in the state, without a clear that explains it: marks of a
-   * dead node that only the dead writer had received. Null: none.
-   */
-  #unknownDirty(image: Uint8Array, clean: RegionBitmap): RegionBitmap | null {
-    const onImage = new RegionBitmap(this.#init.parameters.regionCount);
-    onImage.load(image.subarray(BITMAP_OFFSET));
-    const found = cloneBitmap(clean);
-    if (!this.outage.isOutdated) {
-      found.andNot(onImage);
-      this.#clears.takeFrom(found);
-    }
-    return found.count === 0 ? null : found;
   }
 
   /** @deprecated Use {@link buffer}. */

@@ -210,6 +210,7 @@ export class Agreement {
       ({ nodeId, presence }) => presence === Presence.ABSENT && !core.ring.nodes.includes(nodeId),
     );
     const hasWriterStayed = chosen.has(state.writer) && !doubtful && !hasLostDaemonFirst;
+    const mayHaveLostMarks = this.#mayHaveLostMarks(state);
     const lost = enterRing(state, core.ring.id, core.ring.nodes, core.hellos.received, chosen);
     // A joiner may have become active without this state recording it.
     for (const { nodeId } of core.joiners.all) if (!core.ring.nodes.includes(nodeId)) lost.push(nodeId);
@@ -229,10 +230,21 @@ export class Agreement {
       resumed,
       overtaken,
       ...absence,
+      mayHaveLostMarks,
       pendingClears: null,
     });
     this.#changes.applyEarly();
     core.offerSnapshots();
+  }
+
+  /** A FLUSH is answered once two members have its marks, and the writer of a disk log is one of them. */
+  #mayHaveLostMarks({ writer }: ReplicatedState): boolean {
+    const { hellos, joiners, init } = this.#core;
+    const isGone = (nodeId: number): boolean => (hellos.received.get(nodeId)?.hello.state ?? null) === null;
+    const hasWriterStayed = !isGone(writer) && hellos.received.get(writer)?.hello.wasOut === false;
+    if (init.geometry.kind === 'disk' && hasWriterStayed) return false;
+    const members = new Set([...this.#others(), ...joiners.all.map(({ nodeId }) => nodeId)]);
+    return [...members].filter(isGone).length > 1;
   }
 
   /** Only this member knows which rings it has seen, so this cannot change the decision. */

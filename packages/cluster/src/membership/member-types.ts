@@ -101,6 +101,8 @@ export interface Activation {
   readonly wasOnlyRestarted?: boolean;
   /** Other nodes may have had quorum and a log without the node of an `overtaken` state, and none has come to tell. */
   readonly mayHaveBeenCutOff?: boolean;
+  /** Several members are gone at once. One may have acknowledged marks of another that no member here has received. */
+  readonly mayHaveLostMarks?: boolean;
   /** Clears that the image may lack; they came with the snapshot. Null: none. */
   readonly pendingClears: RegionBitmap | null;
 }

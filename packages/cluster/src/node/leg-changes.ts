@@ -101,6 +101,10 @@ export function doubtMarked(state: ReplicatedState): Entry[] {
   return regionEntries(EntryType.FAILED, marked);
 }
 
+/** The entries that make all regions suspect that are in sync. */
+export const doubtInSync = ({ inSync }: ReplicatedState, bootId: string): Entry[] =>
+  runEntries(EntryType.BROUGHT_DOUBTS, cloneBitmap(inSync), bootIdWords(bootId));
+
 /** The entries that give these regions up. A live node keeps their leases until its copies have ended. */
 export function giveUp(
   { regionCount }: ReplicatedState,

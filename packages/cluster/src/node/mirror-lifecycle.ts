@@ -388,8 +388,10 @@ export class MirrorLifecycle {
     if (this.#mirrorState !== 'resuming' || this.#announced || this.#awaitsSuspended) return;
     if (this.defersPresence(state)) return this.#core.controls.rereadMarkable?.();
     const number = this.#core.submit(this.presence(state));
-    // Without this RESUME would be answered too early, as the mirror still counts as live.
-    if (this.#leavesDoubt) this.#core.commits.add(number, []);
+    // After a failed FLUSH the mirror still counts as live. A write to one leg has no FLUSH, so another member must
+    // know beforehand that its region is given up.
+    if (this.#leavesDoubt || (this.#core.kernelView.writesOneLeg && !this.#reconnected))
+      this.#core.commits.add(number, []);
   }
 
   /** Answers RESUME when the group knows of it, and a founder's image is complete. */

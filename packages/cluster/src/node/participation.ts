@@ -5,12 +5,13 @@ import { Presence } from '../agreed/node-state.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { GroupMember } from '../group/contract.js';
+import type { ImageWriter } from '../image/image-writer.js';
 import type { History } from '../membership/history.js';
 import { Member } from '../membership/member.js';
 import type { Activation, MemberListener } from '../membership/member-types.js';
 import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
-import { doubtMarked, giveUp } from './leg-changes.js';
+import { doubtInSync, doubtMarked, giveUp } from './leg-changes.js';
 import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { ReplicaCore } from './replica-core.js';
 
@@ -381,7 +382,7 @@ export class Participation {
   }
 
   #activated(how: Activation): void {
-    const { replaced, founded, resumed, overtaken, pendingClears } = how;
+    const { replaced, founded, resumed } = how;
     const { state, image, recovery, timeouts, commits, nodeId, nowMs } = this.#core;
     const lifecycle = this.#lifecycle;
     if (state === null) return;
@@ -392,14 +393,8 @@ export class Participation {
     state.watcher = image ?? state.watcher;
     if (state.givenUp.count > 0) state.givenUpAt = state.position;
     if (!founded && state.work.count > 0) state.demotedAt = state.position;
-    // A node that was presumed dead may have written regions that are dirty on the image and nowhere else. Neither an
-    // unwritten clear nor a transfer of the writer's role explains such a region.
-    const mayLackMarks = overtaken && !(resumed && how.wasOnlyRestarted === true);
-    if (mayLackMarks) state.wasWriterTransferred = false;
-    if (replaced) image?.forget(founded, pendingClears);
-    else if (mayLackMarks) image?.forget();
-    else if (resumed) image?.mistrust();
-    if (mayLackMarks && image !== null) this.#doubtDirty(state, how.mayHaveBeenCutOff === true);
+    if (image !== null) this.#reviewImage(image, state, how);
+    else if (how.mayHaveLostMarks === true) this.#core.submit(doubtInSync(state, this.#core.bootId));
     if (!replaced && !resumed) return;
     if (resumed) {
       recovery.keepLeased(state, nodeId);
@@ -418,19 +413,42 @@ export class Participation {
     lifecycle.resendSuspended();
   }
 
-  /** The image cannot show what other nodes have done meanwhile in a region that is dirty here. */
-  #doubtDirty(state: ReplicatedState, mayHaveBeenCutOff: boolean): void {
+  /**
+   * Nodes that are gone may have written regions that are dirty on the image and nowhere else. Neither an unwritten
+   * clear nor a transfer of the writer's role explains such a region.
+   */
+  #reviewImage(image: ImageWriter, state: ReplicatedState, how: Activation): void {
+    const {
+      replaced,
+      founded,
+      resumed,
+      overtaken,
+      mayHaveBeenCutOff = false,
+      mayHaveLostMarks = false,
+    } = how;
+    const wasOvertaken = overtaken && !(resumed && how.wasOnlyRestarted === true);
+    const mayLackMarks = wasOvertaken || mayHaveLostMarks;
+    if (mayLackMarks) state.wasWriterTransferred = false;
+    if (replaced) image.forget(founded, how.pendingClears);
+    else if (mayLackMarks) image.forget();
+    else if (resumed) image.mistrust();
+    if (replaced) image.unknownMarks.settle();
+    if (mayLackMarks || (founded && this.#core.controls.holdsMarks)) image.unknownMarks.expect(state);
+    if (wasOvertaken) this.#giveUpCopies(state, mayHaveBeenCutOff);
+    // The image cannot show what those nodes have done in a region that is dirty here.
+    const marks = (wasOvertaken && mayHaveBeenCutOff) || mayHaveLostMarks ? doubtMarked(state) : [];
+    if (marks.length > 0) this.#core.submit(marks);
+  }
+
+  /** Other nodes may have written one leg after this node's copy. */
+  #giveUpCopies(state: ReplicatedState, mayHaveBeenCutOff: boolean): void {
     const core = this.#core;
     const { recovery } = core;
     const hasAbsent = [...state.nodes.values()].some(({ presence }) => presence === Presence.ABSENT);
-    // They may have written one leg after this node's copy.
     const copies = mayHaveBeenCutOff || hasAbsent ? giveUp(state, recovery.underWay, core.bootId) : [];
-    if (copies.length > 0) {
-      recovery.forget(this.#effects as ClusterEffects);
-      recovery.releases(core.submit(copies));
-    }
-    const marks = mayHaveBeenCutOff ? doubtMarked(state) : [];
-    if (marks.length > 0) core.submit(marks);
+    if (copies.length === 0) return;
+    recovery.forget(this.#effects as ClusterEffects);
+    recovery.releases(core.submit(copies));
   }
 
   #applied(number: number): void {
