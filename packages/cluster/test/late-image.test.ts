@@ -280,3 +280,21 @@ it('the log of a labelled mirror is not founded while no copy can be read', () =
   expect(refusalOf(true)).toMatch(/no copy of the log can be read/);
   expect(refusalOf(false)).toBeNull();
 });
+
+it('a founder whose image fails lets no write pass to one leg, not even at a suspend', () => {
+  const daemon = new LoneDaemon('disk');
+  daemon.failsReads = daemon.failsWrites = true;
+  const log = new ClusteredLog(daemon.replica, false);
+  daemon.ask(log, 'RESUME');
+  daemon.ask(log, 'PRESUSPEND');
+  const waits = (nowMs: number): number => {
+    daemon.tick(log, nowMs);
+    daemon.ask(log, 'IS_REMOTE_RECOVERING', 5);
+    return daemon.work[0];
+  };
+  expect([1, 1000, 5000, 6000].map(waits)).toEqual([1, 1, 0, 0]);
+  expect(daemon.isInSync(log, 5)).toBe(1);
+  const flushed = daemon.send(log, 'FLUSH', 5);
+  daemon.tick(log, 8000);
+  expect(flushed()).toBe(Errno.EIO);
+});

@@ -632,8 +632,13 @@ export class DiskLog extends CoreLog {
 
   /** Each region that is dirty in this live log is dirty on stable media. */
   get areMarksDurable(): boolean {
+    return this.state === 'live' && !this.#core.doubts.refused && !this.hasUnwrittenMarks;
+  }
+
+  /** Some marks wait for a write, or for its end. False for a refused image, which is never written. */
+  get hasUnwrittenMarks(): boolean {
     const { shadow, doubts } = this.#core;
-    return this.state === 'live' && !doubts.refused && !shadow.hasMarks && !shadow.isWritingMarks;
+    return !doubts.refused && (shadow.hasMarks || shadow.isWritingMarks);
   }
 
   /** The log has no reason to distrust its marks, its device or its legs. */

@@ -21,7 +21,7 @@ const HELD_MS = 3000;
 let machine: Machine;
 let singled: Daemon;
 beforeAll(async () => {
-  machine = await lab().boot({ modules: ['brd rd_nr=6 rd_size=16384', 'dm-flakey'] });
+  machine = await lab().boot({ modules: ['brd rd_nr=6 rd_size=16384', 'dm-flakey', 'dm-delay'] });
   singled = await startSingled(machine, { args: ['--log-level', 'info', '--dead-legs', 'hold'] });
 });
 // What a failed story left behind, so that the next one can begin.
@@ -204,6 +204,37 @@ describe('a log device that fails before its mirror begins', () => {
       await machine.dmRemove(logName);
     }
   });
+
+  it.each(['works again', 'is left out of the next table'])(
+    "keeps a write off the first leg, unlike the kernel's own log, until it %s",
+    async (end) => {
+      const [kernels, ours] = rivals(['handle_errors']);
+      const region = 30;
+      const isWritten = async (leg: string): Promise<boolean> => {
+        const read = `dd if=${leg} bs=4096 count=1 skip=${(region * REGION_BYTES) / 4096} iflag=direct`;
+        return (await machine.run(`${read} | cmp -s -n 4096 - /dev/zero`, { check: false })).code !== 0;
+      };
+      // The resync takes half a minute to reach the region.
+      const slowTable = ({ name, table }: Rival) =>
+        table([]).replace(/\/dev\/ram[13]/, `/dev/mapper/${name}-leg`);
+      await machine.run('for i in 0 2; do dd if=/dev/zero of=/dev/ram$i bs=1M count=16 oflag=direct; done');
+      for (const [rival, leg] of [
+        [kernels, '/dev/ram1'],
+        [ours, '/dev/ram3'],
+      ] as const) {
+        await machine.dmCreate(`${rival.name}-leg`, `0 ${SECTORS} delay ${leg} 0 1000`);
+        await machine.dmCreate(rival.logName, failing['the error target']());
+        await machine.dmCreate(rival.name, slowTable(rival));
+      }
+      const writes = [await write('kernels', region), await write('ours', region)] as const;
+      expect(await Promise.all(writes.map(fate))).toEqual(['done', 'held']);
+      expect([await isWritten('/dev/ram0'), await isWritten('/dev/ram2')]).toEqual([true, false]);
+
+      if (end === 'works again') await exchange(ours.logName, good(ours.logBelow));
+      else await exchange('ours', slowTable(ours).replace(/4 ours disk \S+/, '3 ours core'));
+      expect([await writes[1].exited, await isWritten('/dev/ram2')]).toEqual([0, true]);
+    },
+  );
 });
 
 describe('a leg that fails under handle_errors', () => {

@@ -39,8 +39,6 @@ const FORCED = {
 const OPEN = {
   'missed-write': 'Without failover, a returning kernel may read a leg that the others did not write.',
   'released-write': 'Without failover, a kernel writes one leg at a suspend, or below its hint.',
-  'log-fails-at-start':
-    "Without failover, a table that begins on a failing log device writes one leg unlogged, as under the kernel's log.",
   'failed-target':
     "If a hand-written local table has a rebuild's target last, only its first leg is complete after that target has failed. Reads fail if that leg dies too.",
   'unrecorded-legs':

@@ -245,8 +245,6 @@ export class Faults {
         return;
       case 'failLogDisk':
         if (disk === null || (!handlesErrors && excuse('no-handle-errors'))) return;
-        if (!disk.failing && this.#mercy.volumeOf(device).isBeingResumed && excuse('log-fails-at-start'))
-          return;
         disk.failing = !disk.failing;
         this.#story(`*** the log device${label} ${disk.failing ? 'fails' : 'works again'}`);
         if (disk.failing) coverage.saw('log device failed');

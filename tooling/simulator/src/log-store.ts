@@ -14,7 +14,7 @@ export function openStore(devices: readonly Device[], path: string, io: StoreIo)
   const device = devices.find(({ volume }) => volume.parameters.logDevice === path);
   const disk = device?.volume.disk ?? null;
   if (device === undefined || disk === null) throw new Error(`there is no ${path}`);
-  const { legs, readFails, onImageWritten, parameters } = device.volume;
+  const { legs, onImageWritten, parameters } = device.volume;
   const { later } = io;
   const { story } = device.machine.around;
   const onPut = ({ offset }: BlockWrite, isTorn: boolean): void => {
@@ -28,7 +28,7 @@ export function openStore(devices: readonly Device[], path: string, io: StoreIo)
       readImage: (image, done) =>
         later(() => {
           io.unsettled();
-          if (readFails()) return done(FAILURE);
+          if (disk.failing) return done(FAILURE);
           image.set(disk.media.subarray(0, image.byteLength));
           done(null);
         }),

@@ -1,3 +1,5 @@
+import { ClusteredLog } from '@dmlog/cluster';
+import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
 import type { Mirror } from './kernel/mirror.js';
@@ -10,7 +12,7 @@ const LEG = 1;
 /**
  * An operator puts an empty disk in the place of a leg, while nothing uses the mirror, and a table is resumed
  * that was never resumed before. What the log device says is about the old disk: it may stand there until a
- * daemon serves that table, and not longer. Where none was there, the next daemon exchanges the table
+ * daemon serves that table and has written the image, and not longer. Where none was there, the next daemon exchanges the table
  * by itself.
  */
 export class NewLeg {
@@ -37,8 +39,8 @@ export class NewLeg {
     const { table } = this.#before;
     for (const { kernel, daemon } of this.#devices) {
       if (kernel.live === null || kernel.live === table || !kernel.live.log.isResumed) continue;
-      const isServed = daemon?.logOf(kernel.live.log.identity.luid)?.state === 'live';
-      if (!isServed || kernel.isAsking(RequestType.RESUME)) continue;
+      const log = daemon?.logOf(kernel.live.log.identity.luid);
+      if (log?.state !== 'live' || kernel.isAsking(RequestType.RESUME) || lacksImage(log)) continue;
       this.#before = null;
       return true;
     }
@@ -46,11 +48,14 @@ export class NewLeg {
   }
 
   /** In its old place: between two tables. */
-  *betweenTables({ kernel, table }: Device): Body<number> {
+  *betweenTables(device: Device): Body<number> {
+    const { kernel, table } = device;
     const error = yield* kernel.load(table);
     if (error !== 0) return error;
     yield* kernel.suspend(true);
-    this.#exchange(kernel.live);
+    // A query about the loaded table may have made the kernel reconnect, and its log has checked the legs then.
+    const next = kernel.inactive && device.daemon?.logOf(kernel.inactive.log.identity.luid);
+    if (next == null || next.state === 'constructed') this.#exchange(kernel.live);
     return yield* kernel.resume();
   }
 
@@ -71,4 +76,10 @@ export class NewLeg {
     this.#before = { table };
     this.#legs.exchange(LEG);
   }
+}
+
+/** The log device has failed since the table began. */
+function lacksImage(log: DirtyLog): boolean {
+  if (log.summary().deviceStatus === 'D' && log instanceof DiskLog) return log.hasUnwrittenMarks;
+  return log instanceof ClusteredLog && (log.replica.member?.disk.marks ?? 0) === 0;
 }

@@ -246,6 +246,14 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     replace: 'return here?.marks;',
   },
   {
+    name: 'a table that begins on a failing log device writes one leg',
+    seed: 19_600_414_752,
+    file: 'packages/daemon/src/logs/request-guards.ts',
+    find: 'this.unlogged?.served(view, effects);',
+    replace: '',
+    on: 'one machine',
+  },
+  {
     name: 'a joiner that has to keep the image at once knows of no clear that it lacks',
     seed: 4670,
     given: OLDER_DAEMONS,

@@ -15,8 +15,6 @@ export interface Volume<Device> {
   readonly legs: Legs;
   /** Null for core logs. */
   readonly disk: LogDisk | null;
-  /** Whether a read of the log device fails now. */
-  readonly readFails: () => boolean;
   /** The others go on without this machine. Unless it is fenced, they cannot know of a flush that it fails. */
   readonly isOut: (device: Device) => boolean;
   /** Asked when data sets out to a leg, and told to {@link onWritten}: see `Outcasts`. */

@@ -1,9 +1,7 @@
 import { imageBytes } from '@dmlog/log';
-import { RequestType } from '@dmlog/protocol';
 import { Checks } from './checks.js';
 import type { Coverage } from './coverage.js';
 import type { Device } from './device.js';
-import { excuse } from './excuses.js';
 import { Legs } from './legs.js';
 import { LOG_BLOCK_BYTES, LogDisk, regionsAt } from './log-disk.js';
 import type { VolumeParameters } from './parameters.js';
@@ -45,22 +43,6 @@ export class Watched implements Volume<Device> {
   get situations(): Situations {
     return this.#situations as Situations;
   }
-
-  /** A kernel waits for the answer to RESUME, and so perhaps for a write of its log. */
-  get isBeingResumed(): boolean {
-    return this.devices.some(({ kernel }) => kernel.isAsking(RequestType.RESUME));
-  }
-
-  /** A log that begins finds its device in order, and can write to it. */
-  readonly readFails = (): boolean => {
-    const { disk, devices, checks } = this;
-    if (disk?.failing !== true) return false;
-    const begins = this.parameters.clustered
-      ? !devices.some((device) => checks.isOperational(device))
-      : devices.some((device) => checks.logsOf(device).some(({ state }) => state === 'resuming'));
-    if (begins && excuse('log-fails-at-start')) disk.failing = false;
-    return disk.failing;
-  };
 
   readonly isOut = (device: Device): boolean =>
     this.checks.outcasts?.isOut(device) === true || this.checks.outcasts?.isBehind(device) === true;

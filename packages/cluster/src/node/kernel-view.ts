@@ -20,7 +20,7 @@ export class KernelView {
   readonly #controls: ReplicaControls;
   #writesOneLeg = false;
   #oneLeg: Set<number> | null = new Set();
-  /** Given-up regions that the kernel, which is being suspended, writes on both legs. */
+  /** Regions out of sync that the kernel, which is being suspended, writes on both legs. */
   readonly #bothLegs = new Set<number>();
   #hint = 0;
 
@@ -120,6 +120,7 @@ export class KernelView {
     nowMs: number,
     imageShowsGivenUp: boolean,
     submit: (entries: readonly Entry[]) => number,
+    imageFails = false,
   ): boolean {
     const recovery = this.#recovery;
     if (region === recovery.handedOut) return false;
@@ -136,6 +137,8 @@ export class KernelView {
     }
     recovery.prefer(region);
     if (recovery.handedOut >= 0 || state.leased.get(region)) return true;
+    // The image may call the region clean. A write to all legs needs a FLUSH, which fails.
+    if (imageFails) return !this.#passesToBothLegs(region, nowMs);
     // Only a suspend cannot wait for the end of a hold.
     if (recovery.isHeld && !this.#timeouts.mayHaveStopped) return true;
     const overdue = this.#timeouts.overdueEntries(state, nodeId, region, nowMs);
@@ -177,8 +180,12 @@ export class KernelView {
    */
   #wouldBeMissed(state: ReplicatedState, nodeId: number, region: number, nowMs: number): boolean {
     if (this.#bothLegs.has(region) || !state.isReadElsewhere(region, nodeId)) return false;
-    if (!this.#timeouts.hasSuspendTimedOut(nowMs)) return true;
+    return !this.#passesToBothLegs(region, nowMs);
+  }
+
+  #passesToBothLegs(region: number, nowMs: number): boolean {
+    if (!this.#timeouts.hasSuspendTimedOut(nowMs)) return false;
     this.#bothLegs.add(region);
-    return false;
+    return true;
   }
 }

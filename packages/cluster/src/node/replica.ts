@@ -1,5 +1,6 @@
 import type { LazyClearOptions, LogParameters, LogState } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
+import type { Entry } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { GroupMember, JoinedMember, LeftMember, RingId } from '../group/contract.js';
@@ -268,7 +269,10 @@ export class Replica {
     const { state, member } = this.#core;
     const { holdsOneLeg, holdsMarks } = this.controls;
     if ((holdsOneLeg || holdsMarks) && state?.givenUp.count !== 0) return false;
-    return this.image === null || state === null || (member as Member).disk.marks >= state.givenUpAt;
+    if (this.image === null || state === null) return true;
+    const { marks } = (member as Member).disk;
+    // Until its first write the image may call clean what a founder has found out of sync.
+    return marks >= state.givenUpAt && (marks > 0 || state.givenUp.count === 0);
   }
 
   /**
@@ -309,11 +313,11 @@ export class Replica {
    * recovers in time is given up.
    */
   mustWait(region: number): boolean {
-    const { state, kernelView, nodeId, nowMs } = this.#core;
+    const { state, member, kernelView, nodeId, nowMs } = this.#core;
     if (state === null) return false;
-    return kernelView.mustWait(state, nodeId, region, nowMs, this.imageShowsGivenUp, (entries) =>
-      this.#core.submit(entries),
-    );
+    const submit = (entries: readonly Entry[]): number => this.#core.submit(entries);
+    const imageFails = member?.disk.marks === 0 && (member.disk.failed > 0 || this.image?.refused === true);
+    return kernelView.mustWait(state, nodeId, region, nowMs, this.imageShowsGivenUp, submit, imageFails);
   }
 
   askForWork(seq: number, port: number, effects: ClusterEffects): void {

@@ -75,7 +75,13 @@ export class ImageStart {
     this.#unanswered.askAgain();
   }
 
-  read(waitsForDevice: boolean = this.#table.disk.parameters.needsLog === true): void {
+  /** After a lost state the kernel no longer asks before a write, so nothing else could keep its writes waiting. */
+  get #needsDevice(): boolean {
+    const { disk, mirror } = this.#table;
+    return disk.parameters.needsLog === true || (disk.hasLostState && !mirror.isManaged);
+  }
+
+  read(waitsForDevice: boolean = this.#needsDevice): void {
     const { disk, device, io, mirror, labelled, hasStateFile } = this.#table;
     const isJudged = hasStateFile || mirror.isManaged || disk.hasLostState;
     const read: ImageRead = {

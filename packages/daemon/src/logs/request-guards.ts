@@ -12,6 +12,7 @@ import { WriteDrain } from '../resync/write-drain.js';
 import { FailedFlushes } from './failed-flushes.js';
 import { HeldTableQueries } from './held-table-queries.js';
 import { ReconnectedTable } from './reconnected-table.js';
+import { UnloggedStart } from './unlogged-start.js';
 import { WriteRetry } from './write-retry.js';
 
 interface GuardedLog extends LateAnswers {
@@ -41,6 +42,7 @@ export class RequestGuards {
   readonly reconnect: ReconnectedTable | null = null;
   readonly retry: WriteRetry | null = null;
   readonly failedFlushes: FailedFlushes | null = null;
+  readonly unlogged: UnloggedStart | null = null;
   readonly drain: WriteDrain | null;
   readonly lastCopy: LastCopy | null;
 
@@ -55,6 +57,10 @@ export class RequestGuards {
       const isLone = (): boolean => labelled.afterFailedFlush === 'fails';
       this.retry = new WriteRetry({ disk, isLone, hasFailed: deviceStatus === 'D', ...table });
       this.failedFlushes = new FailedFlushes({ disk, labelled, ...table });
+    } else {
+      const hidesFailures = (): boolean => table.legs?.hidesFailures?.() === true;
+      const write = (): void => void (table.isWriting() || table.write());
+      this.unlogged = new UnloggedStart({ disk, hidesFailures, write });
     }
     if (!mirror.isManaged || copies === undefined) return;
     this.held = new HeldTableQueries({
@@ -85,6 +91,7 @@ export class RequestGuards {
   served(view: FrameView, port: number, effects: Effects): void {
     if (view.type === RequestType.GET_RESYNC_WORK) this.drain?.offers(view.seq, port, effects);
     this.retry?.served(view, port, effects);
+    this.unlogged?.served(view, effects);
     this.failedFlushes?.served(view, port, effects);
   }
 }
