@@ -1,6 +1,10 @@
+import { sleep } from '@dmlog/base';
 import { DaemonStatus, formatStatus } from '@dmlog/control';
 import { type Reply, RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
+import type { DaemonAdmin } from '../src/admin/daemon-admin.js';
+import { operatorMethods } from '../src/admin/methods.js';
+import { RELOAD_DELAY_MS } from '../src/logs/reloader.js';
 import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { ClusterNodes, clusterOf, replyTo, until } from './cluster-nodes.js';
 import { errnoOf, Kernel, log, MemoryDevice, type TestLog, u64s, values } from './kernel.js';
@@ -475,6 +479,30 @@ describe('a table that the group waits for', () => {
     expect(dm.calls).toEqual(['table', 'info -c --noheadings -o attr my mirror']);
     await becomes(async () => JSON.stringify(one.lines).includes('another command is at work'), true);
     expect(clusterOf(one, CORE).staleCount).toBe(1);
+  });
+
+  it('is kept until a lost node is fenced, if a member would not wait for that', async () => {
+    const nodes = new ClusterNodes([1, 2, 3]);
+    const next = { ...CORE, luid: { ...CORE.luid, low: 99 } };
+    const dm = deviceMapper(
+      () => 'L--w',
+      () => exchangeTables(one, CORE, next),
+    );
+    const one = await nodes.start(1, { cluster: { reload: 'dmsetup', fencing: 'manual' } }, dm.run);
+    const [older, lost] = [await nodes.start(2), await nodes.start(3)];
+    for (const node of [one, older, lost]) await resume(node, CORE, CORE_TEXT);
+    for (const region of await recover(one, CORE))
+      await expectOk(one, CORE, RequestType.CLEAR_REGION, region);
+    await becomes(() => inSync(lost, CORE), REGIONS);
+    await write(lost, CORE, 5);
+    nodes.network.partition([[1, 2], [3]]);
+    await becomes(async () => clusterOf(older, CORE).needReload.join(), '1,2');
+    await exchangeTables(older, CORE, next);
+    await sleep(1.5 * RELOAD_DELAY_MS);
+    expect([dm.calls, clusterOf(older, next).needReload]).toEqual([[], [1]]);
+    operatorMethods(one.daemon.operable as DaemonAdmin, () => one.daemon.status())['fenced']?.({ node: 3 });
+    await becomes(async () => clusterOf(older, next).needReload.length, 0);
+    expect(await recover(older, next)).toEqual([5]);
   });
 
   it('is loaded and exchanged in one step of the kernel', async () => {

@@ -70,6 +70,18 @@ export class FenceGate {
     return this.#init.host.replica.operational;
   }
 
+  /**
+   * A member that sends no list of losses does not wait for fencing. It cannot recover the lost node's regions before
+   * this node has reloaded its table.
+   */
+  get holdsReload(): boolean {
+    if (this.#open.length === 0) return false;
+    const { state, controls } = this.#init.host.replica;
+    return [...(state?.nodes.values() ?? [])].some(
+      ({ nodeId, presence }) => presence !== Presence.ABSENT && !controls.notes.has(Topic.FENCING, nodeId),
+    );
+  }
+
   /** The writer also changes epochs, and copies regions of used disks (rule: labels wait for fencing). */
   get #isLabelled(): boolean {
     return this.#init.host.replica.parameters.labelled === true;

@@ -264,6 +264,7 @@ export class ReplicaHost {
     if (member === null || state === null || !operational || mirror !== 'live') return false;
     // The suspend would wait for the writes that are held, or for the comparison of the legs.
     if (controls.holdsMarks || this.io.interrupted?.isComparing === true) return false;
+    if (this.fence?.holdsReload === true) return false;
     const isIdle = controls.wasDeniedWork && controls.recoveryHolds.size === 0 && state.hasWork();
     const isWanted = isIdle || this.hasLostState || state.needReload.has(member.self.nodeId);
     const isStuck = this.coordinator?.wantsRetry === true || this.#isLogBack;
