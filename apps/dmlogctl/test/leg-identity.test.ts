@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { judgeSamples } from '../../../packages/mirrors/src/checks/leg-comparison.js';
 import { Computer } from './helpers/computer.js';
@@ -127,4 +128,27 @@ it.each([
 ])('legs with the blocks %s and %s: %s', (reference, leg, likeness) => {
   const blocks = (text: string) => Buffer.concat([...text].map((digit) => Buffer.alloc(4096, Number(digit))));
   expect(judgeSamples([{ region: 0, reference: blocks(reference), leg: blocks(leg) }])).toBe(likeness);
+});
+
+describe('a mirror without a log whose first leg is blank', () => {
+  beforeEach(() => {
+    writeFileSync(`${machine.directory}/m.toml`, 'legs = ["/dev/a", "/dev/b"]\n');
+    machine.contents['b'] = { isLog: false, signatures: [], digest: 'raw data' };
+  });
+
+  it('is not started, although the data on the other leg has no signature', async () => {
+    expect(await machine.run('up', 'm')).toMatchObject({
+      code: 75,
+      error: expect.stringContaining('/dev/a is blank, and would be copied over the data on /dev/b'),
+    });
+    expect(machine.tables.has('m')).toBe(false);
+  });
+
+  it.each([
+    ['a', 'a b'],
+    ['b', 'b a'],
+  ])('starts from the leg %s if the operator names it', async (leg, legs) => {
+    await machine.run('up', 'm', '--from', `/dev/${leg}`);
+    expect(machine.legs).toBe(legs);
+  });
 });

@@ -82,6 +82,16 @@ const isZeros = (device: ProbedDevice): boolean =>
   contentOn(device).digest === undefined &&
   signaturesOf(device).length === 0;
 
+/** Without a log every start copies the first leg. Says so if that is blank, and another leg has data. */
+export function whyFirstIsBlank({ legs, log, known }: DeclaredDevices): string | null {
+  const [first, ...others] = legs.filter((leg) => leg !== null);
+  if (log !== null || known !== null || first === undefined || !isZeros(first)) return null;
+  const used = others.find((leg) => contentOn(leg).digest !== undefined && signaturesOf(leg).length === 0);
+  return used === undefined
+    ? null
+    : `${first.path} is blank, and would be copied over the data on ${used.path}`;
+}
+
 const MATCHES: readonly LegMatch[] = ['certain', 'by-name', 'none'];
 
 /**

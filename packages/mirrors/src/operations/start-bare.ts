@@ -11,7 +11,13 @@ import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { recordOn } from '../checks/known-legs.js';
 import { MISSING } from '../checks/mirror-devices.js';
 import { namesEachLeg } from '../checks/shared-start.js';
-import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from '../checks/start-legs.js';
+import {
+  chosenSource,
+  knownLegsFirst,
+  whyFirstIsBlank,
+  whyNoLegIsKnown,
+  withoutUnfitLegs,
+} from '../checks/start-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { parseBytes } from '../common/sizes.js';
 import type { Declaration } from '../declarations/schema.js';
@@ -86,7 +92,8 @@ async function startWith(
   if (source === null) {
     await requireChosenLeg(begun, environment);
     requireStart(declaration, found, flags, flags.wait);
-    const why = flags.force === true || begun.isClustered ? null : await whyNoLegIsKnown(found, environment);
+    const isChecked = flags.force !== true && !begun.isClustered;
+    const why = isChecked ? (whyFirstIsBlank(found) ?? (await whyNoLegIsKnown(found, environment))) : null;
     if (why !== null)
       throw new CommandFailure(
         ExitCode.NOT_DONE,
