@@ -246,7 +246,7 @@ export class Mapper {
       case 'suspend':
         return queue(kernel.suspend(args.includes('--noflush')));
       case 'resume':
-        return queue(kernel.resume(args.includes('--noflush')));
+        return queue(this.#resume(args.includes('--noflush')));
       case 'remove':
         if (
           this.isOpen ||
@@ -282,8 +282,14 @@ export class Mapper {
 
   *#create(line: string): Body<number> {
     const error = yield* this.#load(line);
-    if (error === 0) return yield* this.kernel.resume();
+    if (error === 0) return yield* this.#resume();
     this.exists = false;
+    return error;
+  }
+
+  *#resume(noflush?: boolean): Body<number> {
+    const error = yield* this.kernel.resume(noflush);
+    this.table?.resumed();
     return error;
   }
 

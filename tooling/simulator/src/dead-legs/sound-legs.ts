@@ -27,9 +27,9 @@ export function mayFailIo(site: Site, { isWrite }: Bio, [first, ...others]: read
   return !isWrite && isHarmed(first) && hasFailedTarget && excuse('failed-target');
 }
 
-/** A bare table has never taken a write, its first leg is dead, and a leg behind it is dead but may come back. */
+/** The first and last legs of a bare table were dead at its resume, and still are. The last may come back. */
 export function risksStaleRead(site: Site, { isWrite, region }: Bio, table: Table | null): boolean {
-  if (isWrite || table === null || table.hasAcknowledgedWrite || 'layout' in site.parameters) return false;
+  if (isWrite || table === null || table.hasBegunWithEnd || 'layout' in site.parameters) return false;
   const [first, last] = [table.paths[0], table.paths.at(-1)];
   const isDead = table.paths.length > 2 && first?.works === false && last?.works === false;
   return isDead && last.disk !== null && !site.logDisk.isClean(region);

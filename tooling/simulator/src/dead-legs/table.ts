@@ -26,6 +26,8 @@ export class Table implements TableLegs, LegIo {
   /** A disk has failed while this table was live. The daemon may drop it even after its repair. */
   hasSeenFault = false;
   hasAcknowledgedWrite = false;
+  /** Its first or last leg worked when a resume ended. */
+  hasBegunWithEnd = false;
   readonly #site: Site;
   readonly #nodeId: number;
   readonly #transfers: Transfer[];
@@ -44,6 +46,10 @@ export class Table implements TableLegs, LegIo {
 
   get count(): number {
     return this.paths.length;
+  }
+
+  resumed(): void {
+    this.hasBegunWithEnd ||= [this.paths[0], this.paths.at(-1)].some((path) => path?.works);
   }
 
   write(leg: number, { region, from, to, value }: Bio, done: (ok: boolean) => void): void {
