@@ -135,7 +135,8 @@ export class DaemonCopies {
   /** Gives back the leases whose copies have not begun, once no copy is under way. */
   release(): void {
     const core = this.#core;
-    const mayRelease = core.operational && core.controls.copiesByDaemon && !this.areUnderWay;
+    const isIdle = !this.areUnderWay && !core.recovery.hasInherited;
+    const mayRelease = core.operational && core.controls.copiesByDaemon && isIdle;
     if (mayRelease && this.ready.length > 0) core.recovery.releases(core.submit([entry(EntryType.RELEASE)]));
   }
 

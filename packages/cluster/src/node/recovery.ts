@@ -79,7 +79,7 @@ export class Recovery {
     effects: ClusterEffects,
     submit: Submit,
   ): void {
-    if (this.#inherited.length > 0) this.#endInherited(state, nodeId, submit);
+    if (this.hasInherited) this.#endInherited(state, nodeId, submit);
     if (this.#isDaemonCopying()) return effects.pair(this.handedOut < 0 ? 0 : 1, Math.max(this.handedOut, 0));
     if (this.isHeld) return this.#deny(state, nodeId, effects, submit);
     const region = this.#next(state, nodeId);
@@ -93,6 +93,11 @@ export class Recovery {
     if (this.#leaseNumber === 0) this.#lease(submit);
     this.#waiters.push({ seq, port });
     effects.later();
+  }
+
+  /** The kernel may be recovering a region that an earlier daemon has leased. */
+  get hasInherited(): boolean {
+    return this.#inherited.length > 0;
   }
 
   /** The caller has these leased regions given up. */
