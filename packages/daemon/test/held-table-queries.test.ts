@@ -18,9 +18,22 @@ const LEGS = ['dead', 'complete', 'stale'].map((name) => ({
   offsetSectors: 0,
   staleSince: name === 'stale' ? 1 : null,
 }));
+const ALL_LEGS = LEGS.map(({ name }) => name);
+const ONE_REGION = { regionCount: 1, parameters: { regionSizeSectors: 8, targetSectors: 8 } };
 const QUERY = { type: RequestType.IN_SYNC, seq: 1, region: () => 0 } as unknown as FrameView;
 
 const fill = (target: Uint8Array, leg: string): void => void target.fill(Number(leg === 'stale'));
+
+/** Legs that fail every write. The stale one has other data, unless they `areEqual`. */
+const readOnlyLegs =
+  (areEqual = false): NonNullable<HeldTable['copies']['openLegs']> =>
+  async (places) =>
+    places.map((place) => ({
+      place,
+      read: async (target) => fill(target, areEqual ? 'complete' : place.name),
+      write: () => Promise.reject(new Error('EIO')),
+      close: async () => {},
+    }));
 
 /** A kernel that is being suspended asks about its writes, and no longer for resync work. */
 function openGate(facts: TableFacts): void {
@@ -46,7 +59,7 @@ async function story(failing: readonly string[], isSuspending: boolean): Promise
   let answered = (): void => {};
   const queries = new HeldTableQueries({
     uuid: 'm',
-    disk: { regionCount: 1, parameters: { regionSizeSectors: 8, targetSectors: 8 } } as DiskLog,
+    disk: ONE_REGION as DiskLog,
     labelled: {
       survey: async () => LEGS,
       readRecord: async () => ({ devices: LEGS }),
@@ -135,40 +148,15 @@ it.each([
   ['waits while the stale leg fails its copy, and can be read', false, 'waits'],
   ['goes on once that leg is pulled', true, 'yes'],
 ])('without state and failover, a held table %s', async (_, isPulled, answer) => {
-  const facts = new TableFacts(null);
-  facts.recordHeld(false);
-  const record = { devices: LEGS };
-  const answered = new Promise<string>((resolve) => {
-    const queries = new HeldTableQueries({
-      ...{ uuid: 'm', legs: null, memory: null, probe: undefined, facts, hasFailover: false },
-      disk: {
-        regionCount: 1,
-        hasLostState: true,
-        parameters: { regionSizeSectors: 8, targetSectors: 8 },
-      } as DiskLog,
-      labelled: {
-        survey: async () => LEGS.map((leg) => ({ ...leg, isPulled: isPulled && leg.name === 'stale' })),
-        readRecord: async () => record,
-        unwritten: () => null,
-        findLog: async () => ({ record, written: null, sources: LEGS.slice(0, 2) }),
-        findSources: async () => LEGS.slice(0, 2),
-      } as unknown as LabelledLegs,
-      logger,
-      reply: () => resolve('waits'),
-      whenServed: (run) => run(),
-      copies: {
-        replyValue: (_seq, _port, value) => resolve(value === 1 ? 'yes' : 'no'),
-        openLegs: async (places) =>
-          places.map((place) => ({
-            place,
-            read: async (target) => fill(target, place.name),
-            write: () => Promise.reject(new Error('EIO')),
-            close: async () => {},
-          })),
-      },
-    });
-    queries.takes(QUERY, 0);
-  });
+  const labelled = {
+    survey: async () => LEGS.map((leg) => ({ ...leg, isPulled: isPulled && leg.name === 'stale' })),
+    findLog: async () => ({ record: { devices: LEGS }, written: null, sources: LEGS.slice(0, 2) }),
+    findSources: async () => LEGS.slice(0, 2),
+    readRecord: async () => ({ devices: LEGS }),
+    unwritten: () => null,
+  } as unknown as LabelledLegs;
+  const disk = { ...ONE_REGION, hasLostState: true } as DiskLog;
+  const answered = answerOf({ disk, labelled, hasFailover: false }, ALL_LEGS, { openLegs: readOnlyLegs() });
   expect(await answered).toBe(answer);
 });
 
@@ -189,35 +177,17 @@ it.each([
     absent: { devices: [], boot: null },
   });
   const error = vi.spyOn(logger, 'error').mockClear();
-  const answered = new Promise<string>((resolve) => {
-    const queries = new HeldTableQueries({
-      ...{ uuid: 'm', legs: null, memory: null, probe: undefined, facts, hasFailover: true },
-      disk: { regionCount: 1, parameters: { regionSizeSectors: 8, targetSectors: 8 } } as DiskLog,
-      labelled: {
-        survey: async () => legs,
-        readRecord: async () => ({ devices: legs }),
-        unwritten: () => null,
-        look: async () => ({ identity: null }),
-        findLog: async () => ({ record: { devices: legs }, written: null, sources: legs.slice(1) }),
-        findSources: async () => legs.slice(1),
-      } as unknown as LabelledLegs,
-      canRead: async (deviceNumber) => !isDead || deviceNumber !== 'stale',
-      logger,
-      reply: () => resolve('waits'),
-      whenServed: (run) => run(),
-      copies: {
-        replyValue: (_seq, _port, value) => resolve(value === 1 ? 'yes' : 'no'),
-        areReadsStopped: () => areReadsStopped,
-        openLegs: async (places) =>
-          places.map((place) => ({
-            place,
-            read: async (target) => fill(target, isEqual ? 'complete' : place.name),
-            write: () => Promise.reject(new Error('EROFS')),
-            close: async () => {},
-          })),
-      },
-    });
-    queries.takes(QUERY, 0);
+  const labelled = {
+    survey: async () => legs,
+    readRecord: async () => ({ devices: legs }),
+    unwritten: () => null,
+    look: async () => ({ identity: null }),
+    findLog: async () => ({ record: { devices: legs }, written: null, sources: legs.slice(1) }),
+    findSources: async () => legs.slice(1),
+  } as unknown as LabelledLegs;
+  const answered = answerOf({ labelled, facts }, isDead ? ['complete'] : ALL_LEGS, {
+    areReadsStopped: () => areReadsStopped,
+    openLegs: readOnlyLegs(isEqual),
   });
   expect(await answered).toBe(answer);
   expect(error).toHaveBeenCalledTimes(Number(answer === 'waits'));
@@ -226,7 +196,11 @@ it.each([
 type HeldTable = ConstructorParameters<typeof HeldTableQueries>[0];
 
 /** The answer to a read of region 0, under a table whose writes wait at the gate. */
-function answerOf(table: Partial<HeldTable>, working: readonly string[]): Promise<string> {
+function answerOf(
+  table: Partial<HeldTable>,
+  working: readonly string[],
+  copies: Partial<HeldTable['copies']> = {},
+): Promise<string> {
   const facts = new TableFacts(null);
   facts.recordHeld(false);
   const use = async ({ deviceNumber }: { deviceNumber: string }): Promise<void> => {
@@ -242,7 +216,7 @@ function answerOf(table: Partial<HeldTable>, working: readonly string[]): Promis
         probe: undefined,
         hasFailover: true,
       },
-      disk: { regionCount: 1, parameters: { regionSizeSectors: 8, targetSectors: 8 } } as DiskLog,
+      disk: ONE_REGION as DiskLog,
       canRead: async (deviceNumber) => working.includes(deviceNumber),
       facts,
       logger,
@@ -257,6 +231,7 @@ function answerOf(table: Partial<HeldTable>, working: readonly string[]): Promis
             write: () => use(place),
             close: async () => {},
           })),
+        ...copies,
       },
       ...table,
     });

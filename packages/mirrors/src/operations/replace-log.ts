@@ -25,7 +25,6 @@ import { withHeldDisks } from '../devices/held-disks.js';
 import { blankLog } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
-import { dropLogAnchor } from '../log-copies/anchor.js';
 import { readMirror } from '../tables/live-table.js';
 import { updateUdevRules } from '../udev/hide.js';
 import { deviceBusy } from './attach.js';
@@ -44,7 +43,6 @@ export async function replaceLog(
   flags: LogFlags,
   environment: MirrorEnvironment,
 ): Promise<number> {
-  if (flags.dryRun !== true) await dropLogAnchor(name, environment);
   const log = await probeDevice(path, environment);
   const move = await planMove(name, log, flags, environment);
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
@@ -91,7 +89,6 @@ export async function adjustLog(
   const paths = logsOf(declaration);
   const { saved } = await findDeclared(declaration, environment);
   if (saved?.failedLog === undefined || paths.length === 0) return [];
-  if (flags.dryRun !== true) await dropLogAnchor(name, environment);
   for (const path of paths) {
     const log = await orMissing(probeDevice(path, environment));
     if (log !== null && log.content !== 'unreadable')
