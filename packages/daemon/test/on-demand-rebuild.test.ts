@@ -71,6 +71,11 @@ it.each([
   },
 );
 
+it('reads past a last target that was pulled, and has no letter yet', async () => {
+  const arePulled = async (places: readonly number[]) => places.every((place) => place === 2);
+  expect(await outcomeOf('ssf', 'RAA', true, { isGated: () => true, arePulled })).toBe('in sync');
+});
+
 it('gives no answer while earlier I/O could still fail the last source', async () => {
   expect(await outcomeOf('sfs', 'RAA', true, { endsEarlierIo: async () => false })).toBe('another copy');
 });

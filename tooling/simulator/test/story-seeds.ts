@@ -795,4 +795,6 @@ export const STORY_SEEDS = [
   19_100_332_271,
   // A start finds only the anchor of an earlier one.
   19_208_337_045,
+  // The last leg is pulled between the load of a table and its resume, and then the first.
+  20_011_323_173,
 ];

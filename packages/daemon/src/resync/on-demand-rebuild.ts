@@ -94,7 +94,7 @@ export class OnDemandRebuild {
     const seen = readsLetters ? await this.#readLetters() : [];
     const stale = [...seen.keys()].filter((place) => place > 0 && !sources.includes(place));
     if (stale.length === 0) return this.#end(hasSource, sources, targets);
-    const next = legReadNext(seen);
+    const next = await this.#findNextRead(seen, stale);
     // Once a leg has failed, the kernel holds each write to a region that is out of sync (dm-raid1.c, do_writes).
     if (hasSource ? stale.includes(next) : next !== 0) return { mode: ResyncMode.KERNEL, legs: this.failed };
     const readable = stale.filter((place) => seen[place]?.health === 'A');
@@ -102,6 +102,17 @@ export class OnDemandRebuild {
     const needsCopy = mayReadUnasked || (next === 0 && !sources.includes(0));
     if (hasSource && needsCopy) return this.#end(true, sources, targets);
     return this.#allow(regions);
+  }
+
+  /** A stale leg that was pulled may have no letter yet. Its read fails, and the kernel goes on to the next leg. */
+  async #findNextRead(seen: readonly SeenLeg[], stale: readonly number[]): Promise<number> {
+    const next = legReadNext(seen);
+    const isPulled = stale.includes(next) && this.#init.arePulled?.([next]);
+    if (!isPulled || (await withTimeout(isPulled, RECORD_MS_MAX)) !== true) return next;
+    return this.#findNextRead(
+      seen.map((leg, place) => (place === next ? { ...leg, health: 'D' } : leg)),
+      stale,
+    );
   }
 
   #allow(regions: readonly number[]): null {
