@@ -50,14 +50,14 @@ function diskLog(reconnected: boolean) {
   return { ask, again, effects, readImage: () => readImage() };
 }
 
-it('a kernel that reconnects waits with its question for the image, not with its RESUME: it would take the failure of that for the answer', () => {
+it('a kernel that reconnects waits with its question for the image, not with its RESUME: it would take the failure of that for the answer', async () => {
   const { ask, again, readImage } = diskLog(true);
   expect(ask(1, RequestType.RESUME)).toBe(ReplyKind.ACK);
   expect(ask(2, RequestType.IN_SYNC, 5)).toBe(ReplyKind.SILENT);
   expect(ask(3, RequestType.MARK_REGION, 5)).toBe(ReplyKind.SILENT);
   expect(ask(4, RequestType.GET_SYNC_COUNT)).toBe(ReplyKind.SILENT);
   readImage();
-  expect(again).toEqual([2, 3, 4]);
+  await expect.poll(() => again).toEqual([2, 3, 4]);
   expect(ask(5, RequestType.IN_SYNC, 5)).toBe(ReplyKind.VALUE);
 });
 

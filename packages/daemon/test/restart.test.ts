@@ -183,10 +183,13 @@ describe('a daemon that is started again', () => {
     if (only(second) === undefined) {
       await second.construct(A, DISK, true);
       await second.ask(A, R.RESUME);
+      // Without its state the log waits for the device: the kernel would write one leg under a clean image.
+      await expect.poll(() => only(second)).toMatchObject({ state: 'resuming', deviceStatus: 'D' });
+      device.failReads = false;
     }
     await expect.poll(() => only(second)?.state).toBe('live');
     await second.ask(A, R.MARK_REGION, 4);
-    expect(errnoOf(await second.ask(A, R.FLUSH))).toBe(isKept ? 0 : Errno.EIO);
+    expect(errnoOf(await second.ask(A, R.FLUSH))).toBe(isKept || !device.failReads ? 0 : Errno.EIO);
     device.failReads = false;
     expect(errnoOf(await second.ask(A, R.FLUSH))).toBe(0);
     expect(readImageRecord(device.media)?.devices).toEqual(devices);
