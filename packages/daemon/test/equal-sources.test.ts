@@ -72,6 +72,7 @@ it('a leg that hangs does not keep the table from beginning', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const judged = judge({ hangs: true });
-  await vi.runAllTimersAsync();
+  // Not all timers: another file of this process may have left a loop that polls.
+  await vi.advanceTimersByTimeAsync(3000);
   expect(await judged).toEqual([[], 0]);
 });
