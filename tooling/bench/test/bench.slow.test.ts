@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { execFileSync } from 'node:child_process';
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { afterEach, expect, it } from 'vitest';

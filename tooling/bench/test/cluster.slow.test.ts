@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { fileURLToPath } from 'node:url';
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { buildProgram, clusterObstacle } from '@dmlog/corosync-lab';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SERVER_WAIT, Server } from './server.js';
 import { useLab } from './support.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import type { DaemonStatus } from '@dmlog/control';
 import { expect, it, onTestFinished } from 'vitest';
 import { bootCluster, disk } from '../src/index.js';

@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { expect, it } from 'vitest';
 import { bootCluster, disk, legsEqual } from '../src/index.js';
 import { Rig } from './legs-rig.js';

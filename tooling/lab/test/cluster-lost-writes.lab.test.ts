@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PATIENT_TOKEN_MS } from '../src/cluster.js';
 import { bootCluster, type Cluster, disk, legsEqual, regionsThatDiffer } from '../src/index.js';

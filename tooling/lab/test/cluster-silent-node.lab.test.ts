@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';

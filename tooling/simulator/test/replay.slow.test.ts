@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { rm } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bundle, type Order, type Report, Simulator, shrink } from '../src/index.js';

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { isLaterSeries } from '../src/families.js';
+import { SERIES } from '../src/families.js';
 import { bundle, Coverage, type Order, type Report, runAll, seedsOfRound } from '../src/index.js';
 import { STORY_SEEDS } from './story-seeds.js';
 
@@ -55,6 +55,8 @@ const LABEL_SEEDS = [
   8_100_147,
   8_710_003,
 ];
+/** Older stories that reach a rare situation. */
+const RARE_SEEDS = [113_401_796, 811_422_287, 4_002_000_130, 4_200_000_354, 6_008_660_111, 9_210_420_061];
 /** Stories that need more than their seed. */
 const OTHER_STORIES = [
   // A node without daemon and marks has seen a leg pulled, and another node starts with that leg.
@@ -62,6 +64,8 @@ const OTHER_STORIES = [
   // The first leg dies just after the drop of a rebuild's target.
   { seed: 1_121_038, without: ['failed-target', 'unrecorded-legs'] },
 ] as const;
+/** The course of an older story has mostly changed since it found its fault. */
+const isRecent = (seed: number): boolean => seed > 160 * SERIES;
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;
@@ -102,7 +106,8 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     ...READ_SEEDS,
     ...HOT_SEEDS,
     ...LABEL_SEEDS,
-    ...STORY_SEEDS.filter(isLaterSeries),
+    ...RARE_SEEDS,
+    ...STORY_SEEDS.filter(isRecent),
   ]);
   const orders = [
     ...[...seeds].map(orderOf),
@@ -149,8 +154,8 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     expect.soft(coverage.counts[situation], situation).toBeGreaterThan(0);
 });
 
-it("nothing is found in the first series' stories", { timeout: TIMEOUT_MS, tags: 'long' }, async () => {
-  await expectNoFailure(STORY_SEEDS.filter((seed) => !isLaterSeries(seed)).map(orderOf));
+it('nothing is found in the older stories', { timeout: 2 * TIMEOUT_MS, tags: 'long' }, async () => {
+  await expectNoFailure(STORY_SEEDS.filter((seed) => !isRecent(seed)).map(orderOf));
 });
 
 it('a run fails without an excuse that it has used', async () => {
