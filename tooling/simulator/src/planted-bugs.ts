@@ -97,6 +97,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a repeated question gets more work',
     seed: 115,
+    variation: 74,
     file: 'packages/log/src/resync-work.ts',
     on: 'one machine',
     find: 'return this.lease < 0 && this.searchFrom',
@@ -256,6 +257,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a joiner that has to keep the image at once knows of no clear that it lacks',
     seed: 4670,
+    variation: 35,
     given: OLDER_DAEMONS,
     file: 'packages/cluster/src/image/unwritten-clears.ts',
     find: 'this.#younger.copyFrom(pendingClears);',
@@ -387,6 +389,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'found a core log without asking the other daemons',
     seed: 16_702_000_093,
+    variation: 282,
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     on: 'cluster',
     find: 'if (parts.nodeGroup !== null)',
