@@ -458,6 +458,17 @@ async function exchangeTables(node: Kernel, before: TestLog, after: TestLog): Pr
   await expectOk(node, before, RequestType.DTR);
 }
 
+/** Starts node 1, whose reload exchanges the table of `CORE` for `next`. */
+async function startReloading(nodes: ClusterNodes, cluster: { readonly fencing?: 'manual' } = {}) {
+  const next = { ...CORE, luid: { ...CORE.luid, low: 99 } };
+  const dm = deviceMapper(
+    () => 'L--w',
+    () => exchangeTables(one, CORE, next),
+  );
+  const one: Kernel = await nodes.start(1, { cluster: { reload: 'dmsetup', ...cluster } }, dm.run);
+  return { one, next, dm };
+}
+
 describe('a table that the group waits for', () => {
   it('is left alone while somebody else is at work on the mirror', async () => {
     const nodes = new ClusterNodes([1, 2, 3]);
@@ -483,12 +494,7 @@ describe('a table that the group waits for', () => {
 
   it('is kept until a lost node is fenced, if a member would not wait for that', async () => {
     const nodes = new ClusterNodes([1, 2, 3]);
-    const next = { ...CORE, luid: { ...CORE.luid, low: 99 } };
-    const dm = deviceMapper(
-      () => 'L--w',
-      () => exchangeTables(one, CORE, next),
-    );
-    const one = await nodes.start(1, { cluster: { reload: 'dmsetup', fencing: 'manual' } }, dm.run);
+    const { one, next, dm } = await startReloading(nodes, { fencing: 'manual' });
     const [older, lost] = [await nodes.start(2), await nodes.start(3)];
     for (const node of [one, older, lost]) await resume(node, CORE, CORE_TEXT);
     for (const region of await recover(one, CORE))
@@ -507,12 +513,7 @@ describe('a table that the group waits for', () => {
 
   it('is loaded and exchanged in one step of the kernel', async () => {
     const nodes = new ClusterNodes([1, 2, 3]);
-    const next = { ...CORE, luid: { ...CORE.luid, low: 99 } };
-    const dm = deviceMapper(
-      () => 'L--w',
-      () => exchangeTables(one, CORE, next),
-    );
-    const one = await nodes.start(1, { cluster: { reload: 'dmsetup' } }, dm.run);
+    const { one, next, dm } = await startReloading(nodes);
     const [other] = [await nodes.start(2), await nodes.start(3)];
     await resume(one, CORE, CORE_TEXT);
     await resume(other, CORE, CORE_TEXT);
@@ -545,12 +546,7 @@ describe('a table whose marks nobody knows', () => {
       await expectOk(first, CORE, RequestType.CLEAR_REGION, region);
     await first.daemon.stop('death');
     await becomes(async () => clusterOf(other, CORE).members[0]?.presence, 'absent');
-    const next = { ...CORE, luid: { ...CORE.luid, low: 99 } };
-    const dm = deviceMapper(
-      () => 'L--w',
-      () => exchangeTables(one, CORE, next),
-    );
-    const one = await nodes.start(1, { cluster: { reload: 'dmsetup' } }, dm.run);
+    const { one, next, dm } = await startReloading(nodes);
     expect(await construct(one, CORE, CORE_TEXT, true)).toBe(0);
     await expectOk(one, CORE, RequestType.RESUME);
     await becomes(async () => clusterOf(other, CORE).members[0]?.marks, REGIONS);
