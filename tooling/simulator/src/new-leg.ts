@@ -12,8 +12,8 @@ const LEG = 1;
 /**
  * An operator puts an empty disk in the place of a leg, while nothing uses the mirror, and a table is resumed
  * that was never resumed before. What the log device says is about the old disk: it may stand there until a
- * daemon serves that table and has written the image, and not longer. Where none was there, the next daemon exchanges the table
- * by itself.
+ * daemon serves that table and has written the image, and not longer. Where none was there, the next daemon
+ * exchanges the table by itself.
  */
 export class NewLeg {
   readonly #legs: Legs;

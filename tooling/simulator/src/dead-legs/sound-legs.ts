@@ -29,7 +29,8 @@ export function mayFailIo(site: Site, { isWrite }: Bio, [first, ...others]: read
 
 /** The first and last legs of a bare table were dead at its resume, and still are. The last may come back. */
 export function risksStaleRead(site: Site, { isWrite, region }: Bio, table: Table | null): boolean {
-  if (isWrite || table === null || table.hasBegunWithEnd || 'layout' in site.parameters) return false;
+  if (isWrite || table === null || 'layout' in site.parameters) return false;
+  if (table.hasBegunWithEnd || table.hasAcknowledgedWrite) return false;
   const [first, last] = [table.paths[0], table.paths.at(-1)];
   const isDead = table.paths.length > 2 && first?.works === false && last?.works === false;
   return isDead && last.disk !== null && !site.logDisk.isClean(region);
